@@ -54,6 +54,7 @@ lignum_library(lignum_group
     group/data/evictor.cc
     group/data/load_meter.cc
     group/data/log_maintenance.cc
+    group/data/offload_lease.cc
     group/data/retention_manager.cc
     group/data/shard_history.cc
     group/data/shard_mover.cc

@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 64> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 66> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -422,6 +422,16 @@ inline constexpr std::array<MutantDescription, 64> kDirectedMutants = {{
      .place = "server/replica/leadership.cc step_aside",
      .bug = "a leader does not hand over to a fitter voter",
      .test = "Simulator.SteadyFaults"},
+    {.mutant = Mutant::kOffloadWithoutLease,
+     .name = "offload-without-lease",
+     .place = "server/group/data/trimmer.cc offload",
+     .bug = "records are offloaded by age although the store has failed its check",
+     .test = "OffloadTest.NothingLeavesWhileTheStoreFailsItsCheck"},
+    {.mutant = Mutant::kEvictsBeforeOffloading,
+     .name = "evicts-before-offloading",
+     .place = "server/group/data/evictor.cc watch_limit",
+     .bug = "a node evicts older records although it could offload newer ones",
+     .test = "OffloadTest.OlderRecordsAreEvictedOnlyIfOffloadingIsNotEnough"},
 }};
 
 }  // namespace lignum

@@ -197,6 +197,8 @@ enum class Mutant : std::uint8_t {
   kCorruptObjectHalts,
   kTierReturnsErasedRecords,
   kUnfitLeaderStays,
+  kOffloadWithoutLease,
+  kEvictsBeforeOffloading,
 };
 
 #ifdef LIGNUM_MUTANTS

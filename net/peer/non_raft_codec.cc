@@ -122,6 +122,7 @@ class SnapshotEncoder {
   void operator()(const EvictionRequest& body) {
     out_.mutable_eviction_request()->set_horizon_us(to_micros(body.horizon));
     out_.mutable_eviction_request()->set_epoch(body.epoch.value());
+    out_.mutable_eviction_request()->set_offload_horizon_us(to_micros(body.offload_horizon));
   }
   void operator()(const SizeReport& body) {
     CHECK(body.shards.size() <= kSizedShardsMax);
@@ -395,11 +396,14 @@ Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message)
                                   .node = NodeId(header.stalled_learner().node())};
   } else if (header.has_eviction_request()) {
     const std::int64_t horizon_us = header.eviction_request().horizon_us();
-    if (!is_time_in_range(horizon_us)) return broken("a time out of bounds");
+    const std::int64_t offload_us = header.eviction_request().offload_horizon_us();
+    if (!is_time_in_range(horizon_us) || !is_time_in_range(offload_us))
+      return broken("a time out of bounds");
     message.body = EvictionRequest{.from = from,
                                    .to = to,
                                    .horizon = wall_time(horizon_us),
-                                   .epoch = Epoch(header.eviction_request().epoch())};
+                                   .epoch = Epoch(header.eviction_request().epoch()),
+                                   .offload_horizon = wall_time(offload_us)};
   } else if (header.has_size_report()) {
     TRY_ASSIGN(out, size_report_of(header.size_report(), from, to));
     message.body = std::move(out);

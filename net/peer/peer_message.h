@@ -72,6 +72,9 @@ struct EvictionRequest {
   WallTime horizon{};
   // The routing table from whose eviction policies the horizon was computed; 0 at feature level 1.
   Epoch epoch{};
+  // Records up to this append time are to be offloaded, but not evicted. A horizon of 0 asks for
+  // nothing.
+  WallTime offload_horizon{};
 };
 
 // The address that a node had in one run of its process. The latest run takes precedence.

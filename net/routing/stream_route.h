@@ -90,8 +90,8 @@ struct StreamDefaults {
   std::int64_t logs_evict_after_ms = -1;
   // Applies from kTieringLevel on, to the streams that can be tiered.
   std::optional<std::int64_t> local_retention_ms{};
-  // The node's backup.interval. Empty without a backup.url; no stream can become tiered then.
-  std::optional<Duration> backup_interval{};
+  // Without a backup.url, no stream can become tiered.
+  bool has_backup_url = false;
 };
 
 // New values by name. An empty optional resets the setting to its default.

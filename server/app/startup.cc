@@ -468,9 +468,7 @@ net::StreamDefaults stream_defaults(const Options& options) {
           .logs_evict_after_ms = options.stream_evict.count(),
           .local_retention_ms = options.stream_local_retention.transform(
               [](auto age) -> std::int64_t { return age.count(); }),
-          .backup_interval = options.backup_url.empty()
-                                 ? std::nullopt
-                                 : std::optional<Duration>(options.backup_interval)};
+          .has_backup_url = !options.backup_url.empty()};
 }
 
 DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity) {

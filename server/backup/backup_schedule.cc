@@ -64,6 +64,11 @@ class BackupSchedule::Worker {
     ClientOptions client;
     std::string cluster_key;
     FeatureLevel feature_level;
+
+    [[nodiscard]] bool has_tiered_streams() const {
+      return table && std::ranges::any_of(table->streams(),
+                                          [](const auto* stream) { return is_tiered(*stream); });
+    }
   };
 
   void run() EXCLUDES(mutex_);
@@ -75,6 +80,7 @@ class BackupSchedule::Worker {
   // Returns the descriptions of the expiries since the last call, for the audit log.
   std::vector<std::string> take_expiries() EXCLUDES(mutex_);
   wire::BackupStatus status() const EXCLUDES(mutex_);
+  bool is_tier_unversioned() const { return tier_unversioned_; }
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -118,6 +124,7 @@ class BackupSchedule::Worker {
   const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
+  std::atomic<bool> tier_unversioned_ = false;
   // Accessed only by the worker thread, or by a thread that it waits for.
   Clock::time_point next_expiry_;
   Clock::time_point next_publication_;
@@ -187,6 +194,7 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   TRY_ASSIGN(store, storage::open_store(options_.backup_url, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, check_backups(*store, keys));
+  tier_unversioned_ = node.has_tiered_streams() && store->has_versioning_off();
   // Read on every node, so that a missing file is reported before that node becomes the leader.
   TRY_ASSIGN(encryption, net::read_backup_keys(options_.backup_key_file));
   keys.encryption = std::move(encryption);
@@ -245,10 +253,7 @@ Result<void> BackupSchedule::Worker::back_up_with_priority(storage::ObjectStore&
                                                            const Node& node,
                                                            const net::BackupKeys& keys) {
   // Only backups make room for tiered streams, so starving them would in the end stop appends.
-  if (node.table && std::ranges::any_of(node.table->streams(),
-                                        [](const auto* stream) { return is_tiered(*stream); })) {
-    return back_up(store, node, keys);
-  }
+  if (node.has_tiered_streams()) return back_up(store, node, keys);
   // This takes another thread, because an unprivileged one cannot raise its priority again.
   const auto at_low_priority = [&] {
     constexpr int kNice = 10;
@@ -456,5 +461,7 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
 void BackupSchedule::stop() { worker_->stop(); }
 
 wire::BackupStatus BackupSchedule::status() const { return worker_->status(); }
+
+bool BackupSchedule::is_tier_unversioned() const { return worker_->is_tier_unversioned(); }
 
 }  // namespace lignum::server

@@ -40,6 +40,8 @@ class BackupSchedule {
 
   // May be called from any thread.
   [[nodiscard]] wire::BackupStatus status() const;
+  // True if a stream is tiered, and the bucket had no versioning at the last check. Thread-safe.
+  [[nodiscard]] bool is_tier_unversioned() const;
 
  private:
   class Worker;

@@ -43,6 +43,16 @@ Result<TierObject> BackupTierStore::load(GroupId group, const TierObjectRef& obj
               loaded.error().message());
 }
 
+Result<void> BackupTierStore::check(GroupId group, const schema::BundleRecord& sublist) {
+  // An idle connection may accept old versions, which a bucket need not keep.
+  TRY_ASSIGN(connection, connect_());
+  TRY(net::BackupRepository(*connection.store, cluster_, connection.keys)
+          .bundles_of(group, sublist));
+  TRY_ASSIGN(risks, connection.store->lifecycle_risks(cluster_ + "/"));
+  if (!risks.empty()) return fail(Errc::kUnavailable, risks.front());
+  return {};
+}
+
 Result<BackupTierStore::Connection> BackupTierStore::take_connection() {
   {
     const MutexLock lock(mutex_);

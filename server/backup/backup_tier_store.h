@@ -37,6 +37,7 @@ class BackupTierStore final : public TierStore {
       : connect_(std::move(connect)), cluster_(std::move(cluster)), columns_(std::move(columns)) {}
 
   Result<TierObject> load(GroupId group, const TierObjectRef& object) override EXCLUDES(mutex_);
+  Result<void> check(GroupId group, const schema::BundleRecord& sublist) override;
 
  private:
   [[nodiscard]] Result<Connection> take_connection() EXCLUDES(mutex_);

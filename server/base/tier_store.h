@@ -45,6 +45,9 @@ class TierStore {
   // once. Fails with kCorrupt if the store works but cannot supply this object, and otherwise with
   // kUnavailable.
   [[nodiscard]] virtual Result<TierObject> load(GroupId group, const TierObjectRef& object) = 0;
+  // Succeeds if the store may be trusted with the only copy of further records: it has the current
+  // version of this sublist, and no rule that expires or archives objects. Blocks like load().
+  [[nodiscard]] virtual Result<void> check(GroupId group, const schema::BundleRecord& sublist) = 0;
 };
 
 }  // namespace lignum::server

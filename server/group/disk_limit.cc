@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <utility>
@@ -116,12 +117,14 @@ void DiskLimit::update_pacing(MonotonicTime now) {
                       size_.space.segment_bytes(size_.limit));
 }
 
-void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now) {
+void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now,
+                                bool offload_only) {
   const MutexLock lock(mutex_);
   Report& report = reports_.at(group);
   report.forecast_overhead = std::min(report.usage.overhead_bytes, forecast.accounts.live);
   report.forecast = std::move(forecast);
   report.lagging = false;
+  report.offload_only = offload_only;
   plan_ = make_plan(now);
   // If the logs themselves have filled the disk, the room returns when they shrink.
   if (plan_.stuck && used_ < highest_limit(size_)) room_taken_ = true;
@@ -133,6 +136,7 @@ void DiskLimit::report_lag(GroupId group, MonotonicTime now) {
   report.forecast_overhead = 0;
   report.forecast.emplace();
   report.lagging = true;
+  report.offload_only = false;
   plan_ = make_plan(now);
 }
 
@@ -146,7 +150,15 @@ void DiskLimit::forget(GroupId group) {
 std::optional<WallTime> DiskLimit::horizon(GroupId group) const {
   const MutexLock lock(mutex_);
   const auto found = plan_.horizons.find(group);
-  return found == plan_.horizons.end() ? std::nullopt : std::optional(found->second);
+  if (found == plan_.horizons.end() || plan_.offload_only) return std::nullopt;
+  return found->second;
+}
+
+std::optional<WallTime> DiskLimit::offload_horizon(GroupId group) const {
+  const MutexLock lock(mutex_);
+  const auto found = plan_.horizons.find(group);
+  if (found == plan_.horizons.end() || !plan_.offload_only) return std::nullopt;
+  return found->second;
 }
 
 // Pacing must begin before the backlog has filled the disk.
@@ -158,6 +170,9 @@ std::uint64_t DiskLimit::compression_allowance() const {
 
 DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   Plan plan;
+  plan.offload_only = std::ranges::any_of(std::views::values(reports_), [now](const Report& each) {
+    return each.offload_only && now <= each.at + kSilent;
+  });
   bool full = false;
   std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
   std::uint64_t unmeasured = 0;
@@ -185,7 +200,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     if (silent) continue;
     full |= report.usage.disk_full;
     about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
-    enqueue(group, forecast.steps);
+    if (report.offload_only == plan.offload_only) enqueue(group, forecast.steps);
   }
   // Bytes that may soon be gone count only as far as the file system cannot hold them. If they
   // never counted, a compaction could fail forever, or a long cleaning could let the disk fill up.
@@ -214,7 +229,12 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     plan.horizons[group] = horizon;
     enqueue(group, oldest.mapped().subspan(1));
   }
-  plan.blocked = expected > size_.limit;
+  if (plan.offload_only) {
+    // If the store is down, the groups must find that out together, and not one after another.
+    for (const auto& [horizon, group] : std::views::keys(steps))
+      plan.horizons.try_emplace(group, horizon);
+  }
+  plan.blocked = expected > size_.limit && !plan.offload_only;
   return plan;
 }
 
@@ -241,18 +261,20 @@ std::string DiskLimit::describe_eviction() const {
   if (plan_.unfitting_bytes > 0)
     copy = fmt::format(" and needs {} more for compactions and rewrites",
                        human_bytes(plan_.unfitting_bytes));
-  return fmt::format(
-      "requesting an eviction: this node has {} of live data{}, above limits.disk ({})",
-      human_bytes(plan_.accounts.live), copy, human_bytes(size_.limit));
+  return fmt::format("requesting an {}: this node has {} of live data{}, above limits.disk ({})",
+                     plan_.offload_only ? "early offload" : "eviction",
+                     human_bytes(plan_.accounts.live), copy, human_bytes(size_.limit));
 }
 
 std::string DiskLimit::warning() const {
   if (!plan_.blocked) return excess_overdue_ ? describe_excess() : "";
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
-      "are in streams with --evict never, and {} are below their minimum age or not in the tier "
+      "are in streams with --evict never, and {} are below their minimum age or cannot be "
+      "offloaded "
       "yet. Appends continue until the disk is full; allow more with 'logctl streams set STREAM "
-      "--evict after:DURATION', or extend the disk. Tiered streams need a recent backup instead",
+      "--evict after:DURATION', or extend the disk. Tiered streams need a recent backup "
+      "and a working store instead",
       human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.protected_bytes),
       human_bytes(plan_.young_bytes));
 }
@@ -269,7 +291,8 @@ std::optional<std::pair<Severity, std::string>> DiskLimit::take_log_line(Monoton
     next = now + kWarningInterval;
     return true;
   };
-  if (!plan_.horizons.empty() && is_due(next_eviction_line_))
+  if (!plan_.horizons.empty() &&
+      is_due(plan_.offload_only ? next_offload_line_ : next_eviction_line_))
     return std::pair(Severity::kInfo, describe_eviction());
   if (paced_backlog_ > 0 && is_due(next_pacing_line_)) {
     return std::pair(Severity::kInfo,

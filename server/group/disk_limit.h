@@ -87,9 +87,10 @@ class DiskLimit {
                                                       std::size_t groups, MonotonicTime now)
       EXCLUDES(mutex_);
   // Records the forecast of a group that has reported its usage. It is discarded when the group
-  // next reports while the node is within its limit.
-  void report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now)
-      EXCLUDES(mutex_);
+  // next reports while the node is within its limit. `offload_only` says that its steps delete no
+  // records. As long as any group has such a forecast, no group gets a horizon().
+  void report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now,
+                       bool offload_only = false) EXCLUDES(mutex_);
   // Takes the place of the forecast for a replica that may not know of all deletions yet. Its log
   // causes no eviction, but it causes a warning if this lasts.
   void report_lag(GroupId group, MonotonicTime now) EXCLUDES(mutex_);
@@ -97,6 +98,8 @@ class DiskLimit {
   void forget(GroupId group) EXCLUDES(mutex_);
   // Returns nullopt if the group need not evict anything.
   [[nodiscard]] std::optional<WallTime> horizon(GroupId group) const EXCLUDES(mutex_);
+  // Like horizon(), for records that are only to be offloaded. At most one of the two is set.
+  [[nodiscard]] std::optional<WallTime> offload_horizon(GroupId group) const EXCLUDES(mutex_);
 
   struct Status {
     std::uint64_t limit = 0;
@@ -118,10 +121,12 @@ class DiskLimit {
     std::uint64_t forecast_overhead = 0;
     // True if the forecast is empty because of report_lag().
     bool lagging = false;
+    bool offload_only = false;
   };
   // What the forecasts call for.
   struct Plan {
     std::map<GroupId, WallTime> horizons;
+    bool offload_only = false;
     // True if the node stays above its limit even after the eviction of all that is evictable.
     bool blocked = false;
     std::uint64_t protected_bytes = 0;
@@ -166,7 +171,8 @@ class DiskLimit {
   Plan plan_ GUARDED_BY(mutex_);
   // The backlog for which appends are paced; 0 if they are not.
   std::uint64_t paced_backlog_ GUARDED_BY(mutex_) = 0;
-  // When pacing and an eviction may be logged next.
+  // When an early offload, pacing and an eviction may be logged next.
+  MonotonicTime next_offload_line_ GUARDED_BY(mutex_);
   MonotonicTime next_pacing_line_ GUARDED_BY(mutex_);
   MonotonicTime next_eviction_line_ GUARDED_BY(mutex_);
   // Since when the bytes that are not live have exceeded the allowance, and whether that has lasted

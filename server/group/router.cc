@@ -55,7 +55,7 @@ Router::TablePtr Router::table() const {
 
 Result<void> Router::check_can_tier(const net::StreamDefaults& defaults) const {
   TRY(require_feature_level(kTieringLevel, "a local retention"));
-  if (defaults.backup_interval) return {};
+  if (defaults.has_backup_url) return {};
   return fail(Errc::kInvalidArgument,
               "a local retention (remote.storage.enable) moves old records to the backup location, "
               "but there is none; set backup.url on every node");

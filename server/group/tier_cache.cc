@@ -151,6 +151,29 @@ bool TierCache::probe(Env& env, BundleRecordPtr sublist, WorkDone done) {
   return true;
 }
 
+void TierCache::check(Env& env, GroupId group, BundleRecordPtr sublist, WorkDone done) {
+  env.run<Result<void>>(
+      Pool::kStore,
+      [self = shared_from_this(), group, sublist = std::move(sublist)] {
+        return self->store_->check(group, *sublist);
+      },
+      [done = std::move(done)](const Result<Result<void>>& ran) mutable {
+        done(ran ? *ran : std::unexpected(ran.error()));
+      });
+}
+
+void TierCache::note_refusal(Env& env, const std::string& reason) {
+  const MonotonicTime now = env.now().monotonic;
+  {
+    const MutexLock lock(mutex_);
+    stats_.last_refusal = now;
+    stats_.refusal = reason;
+    if (now < next_refusal_warning_) return;
+    next_refusal_warning_ = now + kMinute;
+  }
+  env.report(Severity::kWarn, "offloading is paused, so records stay on the disks: " + reason);
+}
+
 namespace {
 
 // The memory of the unused objects that are still loading or within their grace period.

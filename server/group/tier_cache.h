@@ -65,6 +65,9 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
     // When the latest download ended, and why it failed. `error` is empty after a success.
     MonotonicTime last_download{};
     std::string error{};
+    // The latest note_refusal(). `refusal` is empty if there was none.
+    MonotonicTime last_refusal{};
+    std::string refusal{};
   };
 
   // The cache takes up to `bytes_max` from `memory`. A larger object is cached alone.
@@ -91,6 +94,10 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   // It needs no room, and its failure is not counted. Returns false, and does not call `done`, if
   // the previous probe has not ended.
   [[nodiscard]] bool probe(Env& env, BundleRecordPtr sublist, WorkDone done);
+  // Runs TierStore::check() on Pool::kStore, and then `done` on the reactor of `env`.
+  void check(Env& env, GroupId group, BundleRecordPtr sublist, WorkDone done);
+  // Records why a group gets no lease to offload, and logs that at most once a minute.
+  void note_refusal(Env& env, const std::string& reason) EXCLUDES(mutex_);
 
   [[nodiscard]] Stats stats() const EXCLUDES(mutex_);
 
@@ -126,6 +133,7 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   std::map<std::string, Position> by_hash_ GUARDED_BY(mutex_);
   Stats stats_ GUARDED_BY(mutex_);
   MonotonicTime next_warning_ GUARDED_BY(mutex_);
+  MonotonicTime next_refusal_warning_ GUARDED_BY(mutex_);
 };
 
 }  // namespace lignum::server

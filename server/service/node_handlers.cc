@@ -275,6 +275,11 @@ std::vector<NodeProblem> own_problems(const ServiceContext& context) {
     problems.push_back({.code = "tier_unreadable",
                         .text = "it cannot read offloaded records",
                         .detail = tier.error});
+  // A group that waits for its lease asks every second.
+  if (!tier.refusal.empty() && now.monotonic < tier.last_refusal + 5 * kSecond)
+    problems.push_back({.code = "offloading_paused",
+                        .text = "it offloads no records, because the store may not keep them",
+                        .detail = tier.refusal});
   return problems;
 }
 

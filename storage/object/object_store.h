@@ -75,6 +75,15 @@ class ObjectStore {
   // Returns the store's settings. Call this after put(), because some settings show only in the
   // reply to a write.
   [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
+  // Returns a sentence for each rule that expires or archives objects whose names begin with
+  // `prefix`. Call this after get() or put(): a key that may not read the rules learns of them only
+  // from such a reply.
+  [[nodiscard]] virtual Result<std::vector<std::string>> lifecycle_risks(
+      const std::string& /*prefix*/) {
+    return {};
+  }
+  // True if the store says that it could keep old versions of objects, but does not.
+  [[nodiscard]] virtual bool has_versioning_off() { return false; }
   // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
   // it. policy() must have returned a lock period.
   [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, WallTime /*until*/) {

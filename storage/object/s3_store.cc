@@ -251,6 +251,8 @@ class S3Store final : public ObjectStore {
   Result<void> remove(const std::string& name) override;
   Result<WallTime> now() override;
   Result<StorePolicy> policy() override;
+  Result<std::vector<std::string>> lifecycle_risks(const std::string& prefix) override;
+  bool has_versioning_off() override;
   Result<void> lock(const std::string& name, WallTime until) override;
   Result<void> include_old_versions() override;
   OldVersion get_old_version(const std::string& name,
@@ -293,7 +295,8 @@ class S3Store final : public ObjectStore {
   // Reads a subresource of the bucket, such as "lifecycle". Empty if the bucket has none, or the
   // store does not know it.
   [[nodiscard]] Result<Xml> bucket_setting(const std::string& name);
-  [[nodiscard]] std::vector<std::string> lifecycle_warnings();
+  [[nodiscard]] std::vector<std::string> risks_of(const Xml& lifecycle,
+                                                  const std::string& prefix) const;
 
   S3Options options_;
   const std::atomic<bool>& stop_;
@@ -576,7 +579,9 @@ Result<StoredObject> S3Store::find(const std::string& name) {
 }
 
 Result<std::vector<std::byte>> S3Store::get(const std::string& name) {
-  return send({.method = "GET", .name = name});
+  auto bytes = send({.method = "GET", .name = name});
+  expires_ = expires_ || (bytes && !header("x-amz-expiration").empty());
+  return bytes;
 }
 
 Result<void> S3Store::put(const std::string& name, Bytes bytes) {
@@ -616,26 +621,36 @@ Result<Xml> S3Store::bucket_setting(const std::string& name) {
   return std::unexpected(body.error());
 }
 
-// A key that may not read these settings gets only the warning that follows from its writes.
-std::vector<std::string> S3Store::lifecycle_warnings() {
+std::vector<std::string> S3Store::risks_of(const Xml& lifecycle, const std::string& prefix) const {
   std::vector<std::string> warnings;
   const auto warn = [&](std::string_view rule, std::string_view risk) {
     warnings.push_back(fmt::format(
         "{} of the bucket {}, but a restore also needs the old objects that a backup reuses; "
         "exclude {} from it",
-        rule, risk, location("")));
+        rule, risk, location(prefix)));
   };
-  const Xml lifecycle = bucket_setting("lifecycle").value_or(Xml());
   for (const auto& [kind, rule] : child_of(lifecycle, "LifecycleConfiguration")) {
-    const std::string_view risk = risk_of_rule(rule, options_.prefix);
+    const std::string_view risk = risk_of_rule(rule, options_.prefix + prefix);
     if (!risk.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), risk);
   }
   if (warnings.empty() && expires_) warn("a lifecycle rule", "deletes objects by age");
   return warnings;
 }
 
+Result<std::vector<std::string>> S3Store::lifecycle_risks(const std::string& prefix) {
+  const auto lifecycle = bucket_setting("lifecycle");
+  if (!lifecycle && lifecycle.error().may_retry()) return std::unexpected(lifecycle.error());
+  return risks_of(lifecycle.value_or(Xml()), prefix);
+}
+
+bool S3Store::has_versioning_off() {
+  const Xml setting = bucket_setting("versioning").value_or(Xml());
+  return setting.count("VersioningConfiguration") > 0 &&
+         setting.get("VersioningConfiguration.Status", "") != "Enabled";
+}
+
 Result<StorePolicy> S3Store::policy() {
-  StorePolicy policy{.warnings = lifecycle_warnings()};
+  StorePolicy policy{.warnings = risks_of(bucket_setting("lifecycle").value_or(Xml()), "")};
   // Object Lock requires versioning.
   if (!versioned_) return policy;
   const auto setting = bucket_setting("object-lock");

@@ -43,6 +43,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.refuse(403, "AccessDenied")
         if fault == "missing" and is_download:
             return self.refuse(404, "NoSuchKey")
+        setting = proxy.settings.get(self.path.partition("?")[2].removesuffix("="))
+        if setting is not None:
+            return self.reply(200, {"Content-Length": len(setting)}, setting.encode())
         # The signature covers the Host header, so that is passed on unchanged.
         self.store.request(self.command, self.path, sent, dict(self.headers))
         reply = self.store.getresponse()
@@ -85,6 +88,8 @@ class FaultProxy(http.server.ThreadingHTTPServer):
         self.target = target
         # The requests that have reached the store.
         self.requests = []
+        # XML documents that replace the bucket's own, by names such as "lifecycle".
+        self.settings = {}
 
     @contextlib.contextmanager
     def failing(self, fault, share=1):

@@ -135,6 +135,33 @@ class Faults(TierCase):
         self.node.restart()
 
 
+class BucketSettings(TierCase):
+    def problems(self):
+        return self.run_logctl("status").stdout
+
+    def test_expiry_rule_pauses_offloading(self):
+        self.addCleanup(self.proxy.settings.clear)
+        self.proxy.settings["lifecycle"] = (
+            "<LifecycleConfiguration><Rule><ID>tidy</ID><Status>Enabled</Status><Filter/>"
+            "<Expiration><Days>90</Days></Expiration></Rule></LifecycleConfiguration>")
+        # A restart ends the lease.
+        self.empty_cache()
+        self.logctl("append", "app/0", stdin="late\n")
+        self.wait_until(lambda: "offloading_paused" in self.problems(), "the pause is listed")
+        self.assertRegex(self.problems(), r"lifecycle\s+rule\s+'tidy'")
+        shard = self.shards("app")[0]
+        self.assertEqual(shard["tier"]["offloaded_records"], shard["end_offset"] - 1)
+        self.proxy.settings.clear()
+        self.wait_until_offloaded("app")
+
+    def test_bucket_without_versioning_is_a_problem(self):
+        self.addCleanup(self.proxy.settings.clear)
+        self.wait_until(lambda: "tier_unversioned" in self.problems(), "the bucket is listed")
+        self.proxy.settings["versioning"] = (
+            "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+        self.wait_until(lambda: "tier_unversioned" not in self.problems(), "the problem ends")
+
+
 class Restore(TierCase):
     def test_restored_cluster_outlives_its_source_and_keeps_erasures(self):
         self.logctl("erase", "app", "trace=t1234", "--yes")

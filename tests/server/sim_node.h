@@ -80,8 +80,7 @@ struct Cell {
   // The level of a new data directory, and the highest one that the node supports.
   FeatureLevel feature_level = kMaxFeatureLevel;
   FeatureLevel max_feature_level = kMaxFeatureLevel;
-  // Empty: the node has no backup location.
-  std::optional<Duration> backup_interval = kHour;
+  bool has_backup_url = true;
   ReplicaId self{.node = NodeId(1), .incarnation = NodeIncarnation(5)};
   // The members of a multi-node cluster, including this node.
   std::vector<ReplicaId> members;
@@ -124,7 +123,7 @@ class SimNode {
         .boot_env = *boot_env_,
         .defaults = {.shards = 2,
                      .logs_evict_after_ms = 3'600'000,
-                     .backup_interval = cell.backup_interval},
+                     .has_backup_url = cell.has_backup_url},
         .cluster_key = cell.cluster_key,
         .producer_sessions_max = cell.producer_sessions_max,
         .purge_interval = cell.purge_interval,

@@ -189,17 +189,21 @@ std::uint64_t SpaceChecker::excess_bytes(SimNode& node) {
 }
 
 std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
+  const server::DiskLimit& limit = node.host()->disk_limit();
   std::uint64_t bytes = 0;
   const auto groups = node.host()->router().hosted_groups();
   const auto table = node.host()->router().table();
   for (const auto& [group, hosted] : *groups) {
-    const auto horizon = node.host()->disk_limit().horizon(group);
+    const auto offload_horizon = limit.offload_horizon(group);
+    const auto horizon = offload_horizon ? offload_horizon : limit.horizon(group);
     if (!horizon || hosted->data() == nullptr) continue;
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
       const auto* const route = table->find(key.stream);
       if (route == nullptr || route->evict_after_ms < 0) continue;
       // The records of a tiered stream are offloaded instead, and only once they are published.
       const bool tiered = streams_[key.stream].tiered;
+      // A forecast for an eviction need not count on offloading, which may have stalled.
+      if (tiered != offload_horizon.has_value()) continue;
       const Offset end = tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
       // The streams of a group share one horizon, so it can pass records that are below their
       // minimum age. check_start() verifies that those stay. An offload has no minimum age.
@@ -215,19 +219,24 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
 // The request is checked instead of the trims, because only the requesting node need be above its
 // limit. check_start() holds the trims to the request.
 void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
-  const auto horizon = node.host()->disk_limit().horizon(group);
+  const auto offload_horizon = node.host()->disk_limit().offload_horizon(group);
+  const auto horizon = offload_horizon ? offload_horizon : node.host()->disk_limit().horizon(group);
   Node& seen = nodes_[node.number()];
   // An eviction can begin and end between two calls of count_job_pairs().
   if (horizon) seen.jobs["eviction"] = world_.now();
-  if (!horizon || *horizon <= seen.horizons[group]) return;
-  seen.horizons[group] = *horizon;
-  const bool is_latest = horizon > horizon_;
-  if (is_latest) horizon_ = horizon;
+  WallTime& checked = (offload_horizon ? seen.offload_horizons : seen.horizons)[group];
+  if (!horizon || *horizon <= checked) return;
+  checked = *horizon;
+  // A request to offload is no cause for a trim.
+  std::optional<WallTime>& latest = offload_horizon ? offload_horizon_ : horizon_;
+  const bool is_latest = horizon > latest;
+  if (is_latest) latest = horizon;
   const NodePlan& plan = node.plan();
   const std::uint64_t excess = std::max(excess_bytes(node), std::ranges::max(seen.excesses));
-  // Eviction aims at 2% below the limit, and proceeds in whole segments.
-  const std::uint64_t slack =
-      plan.disk_limit / 50 + plan.data_groups * plan.segments.segment_bytes_max;
+  // Eviction aims at 2% below the limit, and proceeds in whole segments. Every group offloads one
+  // segment in any case.
+  const std::uint64_t segments = plan.data_groups * (offload_horizon ? 2U : 1U);
+  const std::uint64_t slack = plan.disk_limit / 50 + segments * plan.segments.segment_bytes_max;
   const std::uint64_t requested = requested_bytes(node);
   if ((excess > 0 || !is_latest) && requested <= excess + slack) return;
   world_.violate(

@@ -88,6 +88,7 @@ class SpaceChecker {
     bool was_full = false;
     // The horizons that were checked last.
     std::map<GroupId, WallTime> horizons{};
+    std::map<GroupId, WallTime> offload_horizons{};
     // An upper bound for each group's records. A group under repair has no state, but keeps its
     // files, so its last value stays.
     std::map<GroupId, std::uint64_t> record_bytes{};
@@ -125,6 +126,7 @@ class SpaceChecker {
   std::map<HostNumber, Node> nodes_;
   // The latest append time up to which a node has rightly requested an eviction.
   std::optional<WallTime> horizon_;
+  std::optional<WallTime> offload_horizon_;
 };
 
 }  // namespace lignum::jepsen

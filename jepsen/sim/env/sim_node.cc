@@ -189,41 +189,39 @@ server::GroupHostDeps SimNode::deps(Life& life) {
   raft::Options raft = plan_.raft;
   raft.seed = random_.next();
   raft.priority_delay_ticks = plan_.priority_step * static_cast<raft::Ticks>(number_);
-  return {
-      .root = *life.root,
-      .bootstrap = std::move(bootstrap),
-      .make_log = server::make_segmented_log(plan_.segments),
-      .open_log = server::open_segmented_log(plan_.segments),
-      .store = *life.store,
-      .reset_store = [store = store_]() -> Result<void> {
-        *store = storage::MemoryStateStore();
-        return {};
-      },
-      .make_env = [this, &life](GroupId group) -> std::unique_ptr<server::Env> {
-        return std::make_unique<SimEnv>(*this, life.lines++, group);
-      },
-      .boot_env = *life.boot_env,
-      .defaults = {.shards = plan_.shards,
-                   .backup_interval = tier_ ? std::optional(tier_->backup_interval) : std::nullopt},
-      .producer_sessions_max = plan_.producer_sessions_max,
-      .consumer_limits = {.session_timeout = plan_.consumer_session_timeout},
-      .purge_interval = plan_.purge_interval,
-      .raft = raft,
-      .tick = plan_.tick,
-      .repair_tick = plan_.tick,
-      .clock_stability_period = plan_.clock_stability_period,
-      .replace_after = plan_.replace_after,
-      .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
-      .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
-      .begin_repair = server::repair_segmented_log(plan_.segments),
-      .scrub = plan_.scrub,
-      .max_feature_level = max_feature_level_,
-      .on_unsupported_level =
-          [this](const Error& /*why*/) {
-            ++world_.faults["older version exits"];
-            install_version(kTestFeatureLevel);
-            stopped_ = true;
-          }};
+  return {.root = *life.root,
+          .bootstrap = std::move(bootstrap),
+          .make_log = server::make_segmented_log(plan_.segments),
+          .open_log = server::open_segmented_log(plan_.segments),
+          .store = *life.store,
+          .reset_store = [store = store_]() -> Result<void> {
+            *store = storage::MemoryStateStore();
+            return {};
+          },
+          .make_env = [this, &life](GroupId group) -> std::unique_ptr<server::Env> {
+            return std::make_unique<SimEnv>(*this, life.lines++, group);
+          },
+          .boot_env = *life.boot_env,
+          .defaults = {.shards = plan_.shards, .has_backup_url = tier_.has_value()},
+          .producer_sessions_max = plan_.producer_sessions_max,
+          .consumer_limits = {.session_timeout = plan_.consumer_session_timeout},
+          .purge_interval = plan_.purge_interval,
+          .raft = raft,
+          .tick = plan_.tick,
+          .repair_tick = plan_.tick,
+          .clock_stability_period = plan_.clock_stability_period,
+          .replace_after = plan_.replace_after,
+          .snapshot_chunk_bytes = plan_.snapshot_chunk_bytes,
+          .snapshot_bytes_per_second = plan_.snapshot_bytes_per_second,
+          .begin_repair = server::repair_segmented_log(plan_.segments),
+          .scrub = plan_.scrub,
+          .max_feature_level = max_feature_level_,
+          .on_unsupported_level =
+              [this](const Error& /*why*/) {
+                ++world_.faults["older version exits"];
+                install_version(kTestFeatureLevel);
+                stopped_ = true;
+              }};
 }
 
 void SimNode::join(const server::JoinOutcome& joined) {

@@ -220,7 +220,6 @@ class SimNode final : public StreamHandler {
   struct Tier {
     server::BackupTierStore::Connection connection;
     std::size_t cache_bytes = 0;
-    Duration backup_interval{};
   };
   void set_tier(Tier tier) { tier_ = std::move(tier); }
   [[nodiscard]] World& world() { return world_; }

@@ -87,11 +87,10 @@ TierWorkload::TierWorkload(World& world, std::vector<SimNode*> nodes, std::size_
       keys_(draw_backup_keys(random_)),
       checker_(world, store_, kSimulatedCluster.text(), keys_) {
   ++world_.faults["tier"];
-  // The smallest cache holds about two bundles. With the short interval, backups become overdue.
+  // The smallest cache holds about two bundles.
   const SimNode::Tier tier{
       .connection = {.store = std::make_shared<NodeStore>(*this), .keys = keys_},
-      .cache_bytes = std::size_t{16 << 10} << (2 * random_.below(3)),
-      .backup_interval = random_.chance(1, 2) ? 2 * kSecond : kHour};
+      .cache_bytes = std::size_t{16 << 10} << (2 * random_.below(3))};
   for (SimNode* node : nodes_) node->set_tier(tier);
 }
 

@@ -84,6 +84,9 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Repair the problems above first; 'logctl alerts ls' has the details."},
     {"receiver_failing", "error", "",
      "Check the receiver and its URL, then run 'logctl receivers test NAME'."},
+    {"offloading_paused", "error", "",
+     "Check that the node can read backup.url, that the tier's objects are there, and that no "
+     "lifecycle rule expires them. Offloading then resumes by itself."},
     {"backup_overdue", "error", "",
      "Repair any problem above, then check the backup location. If a backup is always running, "
      "raise backup.interval."},
@@ -91,6 +94,8 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Check that every node has the same backup settings, and can write to that location."},
     {"backup_incomplete", "warning", "",
      "Bring back what is missing, and keep the older backups. The backup is retried every hour."},
+    {"tier_unversioned", "warning", "",
+     "Enable versioning on the bucket, so that deleted or overwritten objects can be recovered."},
     {"rule_failing", "warning", "",
      "'logctl alerts ls' and 'logctl metrics ls' show the reason for each rule."},
     {"writes_refused", "warning", "",

@@ -305,7 +305,7 @@ groups:
             "logctl cluster status" has the message.
           runbook: docs/operating/backup.md#monitoring-backups
 
-      # Offloading stops when backups do, so the three rules above also cover it.
+      # LignumProblem and the three rules above cover offloading.
       - alert: LignumTierUnreadable
         expr: increase(lignum_tier_download_failures_total[10m]) > 0
         for: 15m

@@ -120,6 +120,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                 .env = env,
                 .router = router,
                 .state = *state_,
+                .lease = offload_lease_,
                 .propose =
                     [this](Payload command) {
                       return propose_command(std::move(command), EntryUse::kFreesSpace);
@@ -171,8 +172,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                 .trimmer = trimmer_,
                 .history = reader_.history(),
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
-                .when_current = hooks_.metadata.when_current,
-                .backup_interval = hooks_.backup_interval}),
+                .when_current = hooks_.metadata.when_current}),
       compactor_(
           {.replica = replica_,
            .env = env,

@@ -35,6 +35,7 @@
 #include "server/group/data/evictor.h"
 #include "server/group/data/load_meter.h"
 #include "server/group/data/log_maintenance.h"
+#include "server/group/data/offload_lease.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_change_notifier.h"
 #include "server/group/data/shard_history.h"
@@ -75,8 +76,6 @@ struct DataGroupHooks {
   ConsumerLimits consumer_limits{};
   // See LogMaintenance::Deps::interval.
   std::optional<Duration> purge_interval{};
-  // See Evictor::Deps::backup_interval.
-  Duration backup_interval{};
 };
 
 // A Raft group that holds shards of streams and serves all requests for them.
@@ -311,6 +310,7 @@ class DataGroup final : public Group {
   ShardReader reader_;
   EraseAdmission erase_admission_{replica_, env_, router_, *state_, reader_};
   ShardChangeNotifier changes_{replica_, env_, reader_};
+  OffloadLease offload_lease_{replica_.group(), env_, router_, state_->tier()};
   Trimmer trimmer_;
   ShardMover mover_;
   LoadMeter load_;

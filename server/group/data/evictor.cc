@@ -52,6 +52,11 @@ std::vector<StreamId> internal_streams_of(const net::RoutingTable* table) {
   return streams;
 }
 
+// Returns 0 while the replica knows of no leader.
+Term led_term(const Replica& replica) {
+  return replica.core().leader() ? replica.core().term() : Term();
+}
+
 }  // namespace
 
 Evictor::Evictor(Deps deps) : deps_(std::move(deps)) {}
@@ -94,17 +99,29 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   const bool above_limit = report_usage(usage, now.monotonic);
   const bool lags = above_limit && (may_lag(now.monotonic) || !starts_known);
   if (!lags || !usage.disk_full || full_since_ == MonotonicTime()) full_since_ = now.monotonic;
+  // The next leader may reach the store, and evictions must end as soon as offloading works again.
+  if (wanted_offload_ &&
+      (wanted_offload_->term != led_term(replica) ||
+       (wanted_offload_->has_stalled && wanted_offload_->progress != offload_progress()))) {
+    reset_forecast();
+    wanted_offload_.reset();
+  }
   if (!above_limit) {
     reset_forecast();
+    wanted_offload_.reset();
   } else if (lags && !counts_despite_lag(now.monotonic, starts_known)) {
     // Until the log knows of past trims, it would count deleted records as live. The node
     // would then evict records of its other groups, on all their replicas, although they fit.
     reset_forecast();
     deps_.limit.report_lag(replica.group(), now.monotonic);
   } else {
-    if (!forecast_steps_ && now.monotonic >= next_forecast_) begin_forecast(now, lags);
-    if (const auto horizon = deps_.limit.horizon(replica.group()))
-      request_eviction(*horizon, now.monotonic);
+    if (!forecast_steps_ && now.monotonic >= next_forecast_) {
+      // A replica that lags cannot tell when nothing is left to offload.
+      const bool offloads_first = !lags && !deps_.state.tier().sublists().empty();
+      if (!offloads_first) wanted_offload_.reset();
+      begin_forecast(now, lags, offloads_first ? Means::kOffloading : Means::kBoth);
+    }
+    request_space(now.monotonic);
     deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
   }
   deps_.limit.log_changes(deps_.env);
@@ -141,13 +158,15 @@ bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
   return starts_known && now >= std::max(full_since_, answered) + kStallMax;
 }
 
-void Evictor::begin_forecast(const Now& now, bool lags) {
+void Evictor::begin_forecast(const Now& now, bool lags, Means means) {
   const auto table = deps_.router.table();
   if (table == nullptr) return;
-  forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) {
-    return uses_tier(*table, key) ? offloadable_until(*table, key, now, lags)
-                                  : evictable_until(*table, key.stream, now);
+  forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) -> std::optional<WallTime> {
+    if (uses_tier(*table, key))
+      return means == Means::kEviction ? WallTime::min() : offloadable_until(*table, key, lags);
+    return means == Means::kOffloading ? std::nullopt : evictable_until(*table, key.stream, now);
   });
+  next_means_ = means;
   if (deps_.router.feature_level() >= kEvictionEpochLevel) next_forecast_epoch_ = table->epoch();
   continue_forecast();
 }
@@ -158,18 +177,41 @@ void Evictor::continue_forecast() {
   if (!forecast) return deps_.env.post(lifetime_.guard([this] { continue_forecast(); }));
   forecast_steps_ = nullptr;
   const MonotonicTime now = deps_.env.now().monotonic;
+  const bool offload_only = next_means_ == Means::kOffloading;
+  if (offload_only && forecast->steps.empty()) {
+    wanted_offload_.reset();
+    return begin_forecast(deps_.env.now(), false, Means::kBoth);
+  }
+  if (offload_only && has_offloading_stalled(now)) {
+    wanted_offload_->has_stalled = true;
+    // The request continues, and must cover some record, or the store's return would go unnoticed.
+    wanted_offload_->horizon = std::max(wanted_offload_->horizon, forecast->steps.front().horizon);
+    return begin_forecast(deps_.env.now(), false, Means::kEviction);
+  }
   // An operator who allows more evictions must not wait for minutes while the disk fills.
   constexpr Duration kPauseMax = 30 * kSecond;
   next_forecast_ =
       now + std::min(static_cast<std::int64_t>(forecast->cost) * kPausePerCost, kPauseMax);
   forecast_epoch_ = next_forecast_epoch_;
   snapshot_file_needed_ = forecast->snapshot_file;
-  deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now);
+  deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now, offload_only);
 }
 
 void Evictor::reset_forecast() {
   forecast_steps_ = nullptr;
   next_forecast_ = MonotonicTime();
+}
+
+std::uint64_t Evictor::offload_progress() const {
+  std::uint64_t sum = 0;
+  for (const auto& [key, shard] : deps_.state.shards()) sum += shard.local_start.value();
+  return sum;
+}
+
+// Only the leader's view of the store matters, so a replica judges by what it applies.
+bool Evictor::has_offloading_stalled(MonotonicTime now) {
+  if (wanted_offload_ && wanted_offload_->progress != offload_progress()) wanted_offload_.reset();
+  return wanted_offload_ && now >= wanted_offload_->since + kOffloadPatience;
 }
 
 std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,
@@ -193,7 +235,7 @@ bool Evictor::uses_tier(const net::RoutingTable& table, ShardKey key) const {
 }
 
 std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& table, ShardKey key,
-                                                   const Now& now, bool lags) const {
+                                                   bool lags) const {
   const net::StreamRoute* const route = table.find(key.stream);
   if (route == nullptr || route->local_retention_ms.value_or(-1) < 0) return std::nullopt;
   // This replica may need space before it can apply the publications that it has missed. Assuming
@@ -204,23 +246,32 @@ std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& tabl
   const Offset end = deps_.state.offloadable_until(key);
   if (end == shard->local_from()) return WallTime::min();
   const TierTable& tier = deps_.state.tier();
-  const WallTime published = tier.ranges(key, Offset(end.value() - 1)).front().last_append;
-  if (deps_.ages.publication_age(now) <= 2 * deps_.backup_interval) return published;
-  // The store is presumed to be down, so offloaded records would be unreadable until it returns.
-  // That is acceptable only for those that the eviction policy would have deleted. Without a policy
-  // the result is nullopt, which compares below every time.
-  return std::min(std::optional(published), evictable_until(table, key.stream, now));
+  return tier.ranges(key, Offset(end.value() - 1)).front().last_append;
 }
 
-void Evictor::request_eviction(WallTime horizon, MonotonicTime now) {
+void Evictor::request_space(MonotonicTime now) {
   const Replica& replica = deps_.replica;
   const ReplicaId self = replica.core().self();
   const auto leader = replica.admitting() ? std::optional(self) : replica.core().leader();
-  if (!leader || (horizon == requested_ && now < requested_at_ + kRepeat)) return;
-  requested_ = horizon;
+  if (const auto horizon = deps_.limit.offload_horizon(replica.group())) {
+    if (!wanted_offload_)
+      wanted_offload_ = {.since = now, .term = led_term(replica), .progress = offload_progress()};
+    wanted_offload_->horizon = *horizon;
+  } else if (wanted_offload_ && !wanted_offload_->has_stalled) {
+    wanted_offload_.reset();
+  }
+  const std::pair horizons(deps_.limit.horizon(replica.group()).value_or(WallTime()),
+                           wanted_offload_ ? wanted_offload_->horizon : WallTime());
+  // The wait above also runs without a leader, because it holds up the node's other groups.
+  if (!leader || horizons == std::pair(WallTime(), WallTime())) return;
+  if (horizons == requested_ && now < requested_at_ + kRepeat) return;
+  requested_ = horizons;
   requested_at_ = now;
-  const net::EvictionRequest request{
-      .from = self, .to = *leader, .horizon = horizon, .epoch = forecast_epoch_};
+  const net::EvictionRequest request{.from = self,
+                                     .to = *leader,
+                                     .horizon = horizons.first,
+                                     .epoch = forecast_epoch_,
+                                     .offload_horizon = horizons.second};
   if (*leader == self) return receive(request);
   // The leader knows this message, because no stream is evictable until all nodes are upgraded.
   deps_.env.send({.group = replica.group(), .incarnation = replica.incarnation(), .body = request});
@@ -238,6 +289,7 @@ void Evictor::receive(const net::EvictionRequest& request) {
   pass_ = Pass{.requester = request.from.node,
                .horizon = request.horizon,
                .epoch = request.epoch,
+               .offload_horizon = request.offload_horizon,
                .deadline = now + kPassMax};
   continue_pass(now);
   replica.wake_by(now + kTick);
@@ -302,18 +354,28 @@ void Evictor::trim_shards() {
   const WallTime horizon = pass_->horizon;
   const NodeId requester = pass_->requester;
   const Epoch epoch = pass_->epoch;
+  const WallTime offload_horizon = std::max(horizon, pass_->offload_horizon);
   note_loosened_policies();
   const auto table = table_;
   const auto& shards = deps_.state.shards();
   storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
-    // The horizon did not count on this stream's records, so it may cover far more of them than
-    // the requester needs. The stream waits for a later request. Offloading deletes nothing.
-    if (!uses_tier(*table, each->first) && is_loosened_since(each->first.stream, epoch)) continue;
+    const auto& [key, shard] = *each;
+    bool is_done = true;
+    if (uses_tier(*table, key)) {
+      is_done = offload_shard(*table, key, offload_horizon, footers);
+    } else if (horizon != WallTime() && !is_loosened_since(key.stream, epoch)) {
+      // A horizon that did not count on a loosened stream may cover far more of its records than
+      // the requester needs, so such a stream waits for a later request. The horizon says how much
+      // the requester needs, and the policy how much it may have. The minimum age is a guarantee,
+      // so it holds even if the disk then fills.
+      const auto until = evictable_until(*table, key.stream, now);
+      is_done = !until || trim_shard(key, shard, std::min(horizon, *until), requester, footers);
+    }
     // The pass resumes at the shard that failed. If it skipped that one, the requester would stay
     // above its limit although the shard has records to give up.
-    if (!free_shard(*table, each->first, horizon, requester, footers)) break;
+    if (!is_done) break;
     footers.shrink();
   }
   if (each == shards.end()) {
@@ -336,22 +398,15 @@ void Evictor::load_footer(storage::FooterSet footers) {
   footer_loader_.load(std::move(footers), lifetime_.guard(resume));
 }
 
-bool Evictor::free_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
-                         NodeId requester, storage::FooterSet& footers) {
-  const Now now = deps_.env.now();
-  if (!uses_tier(table, key)) {
-    const auto until = evictable_until(table, key.stream, now);
-    // The horizon says how much the requester needs, and the policy how much it may have. The
-    // minimum age is a guarantee, so it holds even if the disk then fills.
-    return !until || trim_shard(key, deps_.state.shards().at(key), std::min(horizon, *until),
-                                requester, footers);
-  }
-  const auto until = offloadable_until(table, key, now, false);
+bool Evictor::offload_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
+                            storage::FooterSet& footers) {
+  const auto until = offloadable_until(table, key, false);
   if (!until) return true;
   const auto point =
       find_offload(key, std::min(horizon, *until), deps_.state, deps_.history, footers);
   if (footers.incomplete()) return false;
-  if (!point) return true;
+  // The evictable shards after this one must not wait for the store.
+  if (!point || !deps_.trimmer.may_offload()) return true;
   const auto id = deps_.trimmer.offload(key, *point);
   if (id) last_trim_ = *id;
   return id.has_value();

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
@@ -38,7 +39,9 @@ namespace lignum::server {
 // The leader, whether or not its own node has a limit, trims the shards. It alone enforces the
 // eviction policies: it confirms that its cluster metadata is current, skips the streams that are
 // never evicted, and keeps the records that are below their stream's minimum age in confirmed time.
-// It never trims a tiered stream, but offloads its published records early.
+// It never trims a tiered stream, but offloads its published records early. That loses nothing, so
+// a replica first forecasts only offloading, and counts on evictions once that can free no more,
+// or has stalled.
 //
 // Owned by a DataGroup; called on its reactor.
 class Evictor {
@@ -52,6 +55,8 @@ class Evictor {
   static constexpr std::uint64_t kCostPerTask = 20'000;
   // The leader gives up on a horizon after this time, because it may no longer be needed.
   static constexpr Duration kPassMax = 30 * kSecond;
+  // A replica that has asked for an offload in vain for this long asks for evictions, too.
+  static constexpr Duration kOffloadPatience = 30 * kSecond;
   static constexpr std::size_t kShardsPerTickMax = 1024;
 
   // The references must outlive the evictor.
@@ -69,8 +74,6 @@ class Evictor {
     std::function<bool(ShardKey)> is_oldest;
     // Runs the task on this reactor once the routing table is known to be current, or never.
     std::function<void(Task)> when_current;
-    // After twice this time without a publication, the store is presumed to be down.
-    Duration backup_interval;
   };
   explicit Evictor(Deps deps);
 
@@ -89,9 +92,10 @@ class Evictor {
   struct Pass {
     // The node that is above its limit.
     NodeId requester{};
+    // See the members of EvictionRequest.
     WallTime horizon{};
-    // See EvictionRequest::epoch.
     Epoch epoch{};
+    WallTime offload_horizon{};
     MonotonicTime deadline{};
     // The shard with which the pass continues.
     ShardKey next{};
@@ -101,14 +105,32 @@ class Evictor {
     storage::FooterSet footers{};
   };
 
+  // An early offload that this replica is asking for.
+  struct WantedOffload {
+    WallTime horizon{};
+    // Since when nothing has been offloaded, and the leader's term and offload_progress() then.
+    MonotonicTime since{};
+    Term term{};
+    std::uint64_t progress = 0;
+    // True once the forecasts no longer count on it, so that the node gives no horizon for it.
+    bool has_stalled = false;
+  };
+  // What a forecast counts on to free space.
+  enum class Means : std::uint8_t { kOffloading, kEviction, kBoth };
+
   // Gives the log its policy. Returns true if the node is above its limit.
   bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
   void watch_limit(const Now& now, bool starts_known);
-  void begin_forecast(const Now& now, bool lags);
+  void begin_forecast(const Now& now, bool lags, Means means);
   void continue_forecast();
   // Abandons a forecast in progress, and makes the next one due at once.
   void reset_forecast();
-  void request_eviction(WallTime horizon, MonotonicTime now);
+  // Returns a number that changes whenever this replica applies an offload.
+  [[nodiscard]] std::uint64_t offload_progress() const;
+  // Brings `wanted_offload_` up to date, and returns true if it has outlasted kOffloadPatience.
+  [[nodiscard]] bool has_offloading_stalled(MonotonicTime now);
+  // Sends the leader the horizons that the node has for this group, if any.
+  void request_space(MonotonicTime now);
   // Returns the append time up to which the stream's records may be evicted; nullopt for never.
   [[nodiscard]] std::optional<WallTime> evictable_until(const net::RoutingTable& table,
                                                         StreamId stream, const Now& now) const;
@@ -116,8 +138,7 @@ class Evictor {
   [[nodiscard]] bool uses_tier(const net::RoutingTable& table, ShardKey key) const;
   // Like evictable_until(), for such a shard. A replica that `lags` has missed publications.
   [[nodiscard]] std::optional<WallTime> offloadable_until(const net::RoutingTable& table,
-                                                          ShardKey key, const Now& now,
-                                                          bool lags) const;
+                                                          ShardKey key, bool lags) const;
   // Brings `table_` and `loosened_at_` up to date. Followers do so too, because they may lead next.
   void note_loosened_policies();
   // True if the stream's policy may allow more than it did in the routing table `epoch`.
@@ -132,27 +153,29 @@ class Evictor {
   // Both return false if the command could not be proposed, or if a footer is missing.
   [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
                                 storage::FooterSet& footers);
-  [[nodiscard]] bool free_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
-                                NodeId requester, storage::FooterSet& footers);
+  [[nodiscard]] bool offload_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
+                                   storage::FooterSet& footers);
   void trim_older_sections(ShardKey key, const Shard& shard) const;
 
   const Deps deps_;
   bool stopped_ = false;
   MonotonicTime next_tick_;
   MonotonicTime next_forecast_;
-  // The forecast in progress, if any, and the value that it gives to forecast_epoch_.
+  // The forecast in progress, if any, and the values that it gives to the members of the last.
   storage::ForecastSteps forecast_steps_;
   Epoch next_forecast_epoch_;
+  Means next_means_ = Means::kBoth;
   // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
   Index snapshot_file_needed_;
   // The routing table of the last forecast; 0 at feature level 1.
   Epoch forecast_epoch_;
+  std::optional<WantedOffload> wanted_offload_;
   // The last routing table that this replica has seen; may be null.
   std::shared_ptr<const net::RoutingTable> table_;
   // The last table in which each stream's eviction policy may have become looser.
   std::map<StreamId, Epoch> loosened_at_;
-  // The last horizon that this replica has requested, and when.
-  WallTime requested_;
+  // The last horizons that this replica has requested for eviction and offloading, and when.
+  std::pair<WallTime, WallTime> requested_;
   MonotonicTime requested_at_;
   std::optional<Pass> pass_;
   bool loading_footer_ = false;

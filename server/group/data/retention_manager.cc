@@ -290,11 +290,8 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
   const WallTime published = state_.tier().version();
   if (published == WallTime() || !replica_.admitting() || state_.find(key) == nullptr)
     return std::nullopt;
-  // Only a backup proves that the objects still exist. The store may have been given up since the
-  // last one, so a new local retention waits for the next.
   const Now now = env_.now();
   const Duration publication_age = ages_.publication_age(now);
-  if (publication_age > kHour) return std::nullopt;
   const std::int64_t age_ms = local_retention_ms(key.stream);
   const auto old_until = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, now);
   if (!old_until) return std::nullopt;

@@ -65,6 +65,7 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
 
 Result<LogId> Trimmer::offload(ShardKey key, const OffloadPoint& point) const {
   TRY(deps_.router.require_feature_level(kTieringLevel, "offloading"));
+  if (!deps_.lease.acquire()) return fail(Errc::kUnavailable, "the store is not known to be safe");
   return deps_.propose(encode_offload_shard(key, point.local_start, point.last_offloaded));
 }
 

@@ -15,6 +15,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/offload_lease.h"
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"
 #include "server/state/shard/retention.h"
@@ -45,6 +46,7 @@ class Trimmer {
     Env& env;
     Router& router;
     const ShardState& state;
+    OffloadLease& lease;
     // Proposes a command that frees space.
     std::function<Result<LogId>(Payload)> propose;
     // Returns the name of a stream.
@@ -57,7 +59,10 @@ class Trimmer {
   // `last_trimmed` is the append time of the last of them, if it is known.
   [[nodiscard]] Result<LogId> trim(ShardKey key, Offset start, TrimCause cause,
                                    std::optional<WallTime> last_trimmed = std::nullopt);
+  // Returns true if the group has the lease, and otherwise asks for it.
+  [[nodiscard]] bool may_offload() const { return deps_.lease.acquire(); }
   // Proposes to offload records. That deletes none, so it has no cause and is not reported.
+  // Fails with kUnavailable without the lease (invariant E14).
   [[nodiscard]] Result<LogId> offload(ShardKey key, const OffloadPoint& point) const;
   // Call this after every applied entry.
   void on_applied(LogId id);

@@ -191,8 +191,7 @@ DataGroupHooks HostedGroup::hooks() {
                 return table && table->is_deleted(stream);
               },
           .consumer_limits = shared_.host.consumer_limits,
-          .purge_interval = shared_.host.purge_interval,
-          .backup_interval = shared_.host.defaults.backup_interval.value_or(Duration::zero())};
+          .purge_interval = shared_.host.purge_interval};
 }
 
 void HostedGroup::when_current(Task task) const {

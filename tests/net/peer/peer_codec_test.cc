@@ -504,6 +504,8 @@ TEST(RaftCodecTest, SizeMessagesRoundTripAndAreValidated) {
 TEST(RaftCodecTest, EvictionRequestRoundTripsAndIsValidated) {
   EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = wall_time(60)})->horizon, wall_time(60));
   EXPECT_EQ(snapshot_back(EvictionRequest{.epoch = Epoch(7)})->epoch, Epoch(7));
+  EXPECT_EQ(snapshot_back(EvictionRequest{.offload_horizon = wall_time(9)})->offload_horizon,
+            wall_time(9));
   EXPECT_EQ(snapshot_back(EvictionRequest{.horizon = WallTime::max()}).error().code(),
             Errc::kProtocol);
 }

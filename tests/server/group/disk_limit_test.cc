@@ -32,6 +32,25 @@ TEST(DiskLimitTest, BacklogOfSilentGroupEvictsNothingFromOthers) {
   }
 }
 
+TEST(DiskLimitTest, NoGroupEvictsWhileAnotherCanOffload) {
+  constexpr GroupId kTiered(2);
+  DiskLimit limit;
+  limit.set({.limit = 100});
+  static_cast<void>(limit.report_usage(kTiered, {.bytes = 60}, 2, {}));
+  static_cast<void>(limit.report_usage(kReporter, {.bytes = 90}, 2, {}));
+  limit.report_forecast(kReporter, {.accounts = {.live = 90}, .steps = {{.bytes = 90}}}, {});
+  // This step is the newer one, and does not suffice.
+  limit.report_forecast(
+      kTiered, {.accounts = {.live = 60}, .steps = {{.horizon = wall_time(5), .bytes = 10}}}, {},
+      /*offload_only=*/true);
+  EXPECT_EQ(limit.offload_horizon(kTiered), wall_time(5));
+  EXPECT_FALSE(limit.horizon(kTiered).has_value());
+  EXPECT_FALSE(limit.horizon(kReporter).has_value());
+  EXPECT_EQ(limit.status().warning, "");
+  limit.report_forecast(kTiered, {.accounts = {.live = 50}}, {});
+  EXPECT_TRUE(limit.horizon(kReporter).has_value());
+}
+
 TEST(DiskLimitTest, WorkInProgressCountsOnlyIfTheFileSystemCannotHoldIt) {
   constexpr std::uint64_t kGiB = std::uint64_t{1} << 30;
   const storage::SpaceForecast copy{.accounts = {.live = 7 * kGiB, .temporary = 4 * kGiB}};

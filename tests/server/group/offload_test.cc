@@ -1,13 +1,15 @@
-// Tests on simulated nodes when records are offloaded. The published objects do not exist, so the
-// store is down for all purposes.
+// Tests on simulated nodes when records are offloaded. The published objects do not exist, so no
+// download succeeds, but the store grants leases unless a test says otherwise.
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -15,12 +17,18 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/stream_route.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "server/base/tier_store.h"
 #include "server/group/data/data_group.h"
+#include "server/group/data/evictor.h"
+#include "server/group/data/offload_lease.h"
+#include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
+#include "server/group/tier_cache.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
 #include "server/state/shard/shard_state.h"
@@ -35,6 +43,31 @@
 namespace lignum::server::testing {
 namespace {
 
+struct StoreHealth {
+  bool is_safe = true;
+  // Nodes whose checks fail although the store is safe.
+  std::set<std::size_t> cut_off;
+  int checks = 0;
+};
+
+class CheckedStore final : public TierStore {
+ public:
+  CheckedStore(StoreHealth& health, std::size_t node) : health_(health), node_(node) {}
+  Result<TierObject> load(GroupId /*group*/, const TierObjectRef& /*object*/) override {
+    return fail(Errc::kUnavailable, "down");
+  }
+  Result<void> check(GroupId /*group*/, const schema::BundleRecord& /*sublist*/) override {
+    ++health_.checks;
+    if (!health_.is_safe) return fail(Errc::kNotFound, "the sublist is missing");
+    if (health_.cut_off.contains(node_)) return fail(Errc::kUnavailable, "no route");
+    return {};
+  }
+
+ private:
+  StoreHealth& health_;
+  const std::size_t node_;
+};
+
 class OffloadTest : public ::testing::Test {
  protected:
   static constexpr std::size_t kSegmentSize = std::size_t{256} << 10;
@@ -47,9 +80,14 @@ class OffloadTest : public ::testing::Test {
     for (std::size_t i = 0; i < nodes; ++i) {
       cluster->cell(i).groups = 1;
       cluster->cell(i).feature_level = level;
-      cluster->cell(i).backup_interval = backup_interval;
+      cluster->cell(i).has_backup_url = has_backup_url;
     }
     ASSERT_TRUE(cluster->start_all());
+    for (std::size_t i = 0; i < nodes; ++i) {
+      cluster->node(i).host().router().set_tier_cache(
+          std::make_shared<TierCache>(std::make_unique<CheckedStore>(health, i),
+                                      net::Budget({.name = "memory", .units = 1 << 20}), 1 << 20));
+    }
     key.stream = StreamId(cluster->make_stream(create_request("app"), GroupId(1)).value_or(0));
     greet(*cluster);
     cluster->advance(nodes == 1 ? kSecond : 40 * kSecond);
@@ -115,14 +153,37 @@ class OffloadTest : public ::testing::Test {
     ASSERT_TRUE(try_publish());
     clients->advance(kSettle);
   }
-  void exceed_limit() {
-    cluster->node(0).host().disk_limit().set({.limit = 2 * kSegmentSize});
+  void exceed_limit(std::size_t segments = 2, std::size_t node = 0) {
+    cluster->node(node).host().disk_limit().set({.limit = segments * kSegmentSize});
     clients->advance(kSettle);
+  }
+  // Fills a second stream, whose shard is returned. `key` stays as it is.
+  ShardKey append_evictable(int records, Duration minimum_age) {
+    wire::Request request = create_request("evictable");
+    request.mutable_create_stream()->set_evict_after_ms(to_millis(minimum_age));
+    const auto created = clients->call(leader(kMetaGroup), request);
+    const StreamId id(created.response.create_stream().stream().id());
+    clients->advance(kSecond);
+    const ShardKey tiered = std::exchange(key, {.stream = id, .shard = ShardNumber(0)});
+    append(records);
+    return std::exchange(key, tiered);
+  }
+  Offset start_of(ShardKey other) {
+    Offset start;
+    on_leader([&](DataGroup& group) { start = group.state().find(other)->start; });
+    return start;
+  }
+  bool lists_paused_offloading() {
+    wire::Request request;
+    request.mutable_stat();
+    return std::ranges::any_of(clients->call(0, request).response.stat().problems(),
+                               [](const auto& each) { return each.code() == "offloading_paused"; });
   }
 
   SegmentStoreOptions store{.segment_bytes_min = kSegmentSize, .segment_bytes_max = kSegmentSize};
   FeatureLevel level = kTieringLevel;
-  std::optional<Duration> backup_interval = 20 * kSecond;
+  bool has_backup_url = true;
+  StoreHealth health;
   ShardKey key;
   std::unique_ptr<SimCluster> cluster;
   std::unique_ptr<InternalClients> clients;
@@ -139,7 +200,7 @@ TEST_F(OffloadTest, NeedsBackupLocationAndFeatureLevel) {
     EXPECT_EQ(code_of(clients->call(0, request)), code);
   };
   expect(Errc{});
-  backup_interval.reset();
+  has_backup_url = false;
   expect(Errc::kInvalidArgument);
   level = kFirstFeatureLevel;
   expect(Errc::kUnsupported);
@@ -151,6 +212,7 @@ TEST_F(OffloadTest, RecordsLeaveOnlyIfTheyWereOldAtAPublication) {
   append_and_publish(100);
   clients->advance(kMinute);
   EXPECT_FALSE(shard().has_offloaded());
+  EXPECT_EQ(health.checks, 0);
   append_and_publish(5);
   append(2);
   EXPECT_EQ(shard().local_start, Offset(100));
@@ -164,17 +226,30 @@ TEST_F(OffloadTest, RecordsLeaveOnlyIfTheyWereOldAtAPublication) {
   EXPECT_EQ(tier.unpublished_bytes() / kRecordSize, 2U);
 }
 
-TEST_F(OffloadTest, NewLocalRetentionDoesNotTrustAnOldPublication) {
+TEST_F(OffloadTest, NothingLeavesWhileTheStoreFailsItsCheck) {
   serve();
-  append_and_publish(10);
-  cluster->advance(kHour);
   set({.local_retention_ms = 0});
-  EXPECT_FALSE(shard().has_offloaded());
   append_and_publish(1);
-  EXPECT_TRUE(shard().has_offloaded());
+  ASSERT_EQ(shard().local_start, Offset(1));
+  health.is_safe = false;
+  clients->advance(OffloadLease::kTerm);
+  append_and_publish(100);
+  EXPECT_FALSE(lists_paused_offloading());
+  // Not even the disk limit, with a policy that would allow the deletion of these records.
+  set({.evict_after_ms = 0});
+  exceed_limit();
+  clients->advance(kMinute);
+  EXPECT_EQ(shard().local_start, Offset(1));
+  EXPECT_EQ(shard().start, Offset(0));
+  EXPECT_TRUE(lists_paused_offloading());
+
+  health.is_safe = true;
+  clients->advance(2 * kSettle);
+  EXPECT_EQ(shard().local_start, Offset(101));
+  EXPECT_FALSE(lists_paused_offloading());
 }
 
-TEST_F(OffloadTest, RecordsAndPublicationsAgeAfterAClockWasAhead) {
+TEST_F(OffloadTest, RecordsAgeAfterAClockWasAhead) {
   serve();
   set({.local_retention_ms = 30'000});
   on_leader([](DataGroup& group) {
@@ -188,10 +263,6 @@ TEST_F(OffloadTest, RecordsAndPublicationsAgeAfterAClockWasAhead) {
   EXPECT_FALSE(shard().has_offloaded());
   append_and_publish(100);
   append(1);
-  EXPECT_EQ(shard().local_start, Offset(101));
-  // The backup is then overdue.
-  clients->advance(kMinute);
-  exceed_limit();
   EXPECT_EQ(shard().local_start, Offset(101));
 }
 
@@ -291,23 +362,15 @@ TEST_F(OffloadTest, DiskLimitOffloadsPublishedRecordsAndDeletesNone) {
 TEST_F(OffloadTest, HorizonOfAnOffloadSparesOlderRecordsBelowTheirMinimumAge) {
   serve();
   set({.local_retention_ms = to_millis(kDay)});
-  wire::Request request = create_request("young");
-  request.mutable_create_stream()->set_evict_after_ms(to_millis(kMinute));
-  const StreamId young(clients->call(0, request).response.create_stream().stream().id());
-  clients->advance(kSecond);
-  const StreamId tiered = std::exchange(key.stream, young);
-  append(200);
-  key.stream = tiered;
+  const ShardKey young = append_evictable(200, kMinute);
   append_and_publish(60);
-  cluster->node(0).host().disk_limit().set({.limit = 8 * kSegmentSize});
-  clients->advance(kSettle);
+  exceed_limit(8);
   EXPECT_TRUE(shard().has_offloaded());
-  key.stream = young;
-  EXPECT_EQ(shard().start, Offset(0));
+  EXPECT_EQ(start_of(young), Offset(0));
   // Once they are old enough, only the excess is evicted, and not all below the earlier horizon.
   clients->advance(kMinute);
-  EXPECT_GT(shard().start, Offset(0));
-  EXPECT_LT(shard().start, Offset(100));
+  EXPECT_GT(start_of(young), Offset(0));
+  EXPECT_LT(start_of(young), Offset(100));
 }
 
 // The group of a newer section asks for this if recovered metadata has forgotten the tiering.
@@ -325,17 +388,86 @@ TEST_F(OffloadTest, EvictionOfAnOffloadedSectionFails) {
   EXPECT_TRUE(refused);
 }
 
-TEST_F(OffloadTest, OverdueBackupOffloadsOnlyEvictableRecords) {
+TEST_F(OffloadTest, OlderRecordsAreEvictedOnlyIfOffloadingIsNotEnough) {
+  serve();
+  set({.local_retention_ms = to_millis(kDay)});
+  const ShardKey older = append_evictable(100, Duration::zero());
+  append_and_publish(200);
+  exceed_limit(10);
+  EXPECT_TRUE(shard().has_offloaded());
+  EXPECT_LT(shard().local_start, Offset(200));
+  EXPECT_EQ(start_of(older), Offset(0));
+  exceed_limit(4);
+  EXPECT_GT(shard().local_start, Offset(175));
+  EXPECT_GT(start_of(older), Offset(0));
+}
+
+TEST_F(OffloadTest, EvictionWaitsForTheStoreOnlyBriefly) {
+  serve();
+  set({.local_retention_ms = to_millis(kDay)});
+  const ShardKey older = append_evictable(100, Duration::zero());
+  append_and_publish(200);
+  health.is_safe = false;
+  exceed_limit(10);
+  EXPECT_EQ(start_of(older), Offset(0));
+  clients->advance(Evictor::kOffloadPatience);
+  EXPECT_GT(start_of(older), Offset(75));
+  EXPECT_FALSE(shard().has_offloaded());
+}
+
+TEST_F(OffloadTest, StalledOffloadResumesAlthoughNothingIsEvictable) {
   serve();
   set({.local_retention_ms = to_millis(kDay)});
   append_and_publish(100);
-  clients->advance(kMinute);
+  health.is_safe = false;
   exceed_limit();
+  clients->advance(2 * Evictor::kOffloadPatience);
   EXPECT_FALSE(shard().has_offloaded());
-  set({.evict_after_ms = 0, .local_retention_ms = -1});
-  EXPECT_EQ(shard().local_from(), Offset(0));
+  health.is_safe = true;
+  clients->advance(kSettle);
+  EXPECT_GT(shard().local_start, Offset(75));
+}
+
+// While the node counts on an offload, none of its groups evicts.
+TEST_F(OffloadTest, NodeStopsCountingOnAGroupWithoutALeader) {
+  serve(3);
   set({.local_retention_ms = to_millis(kDay)});
-  EXPECT_TRUE(shard().has_offloaded());
+  append_and_publish(100);
+  cluster->kill(1);
+  cluster->kill(2);
+  DiskLimit& limit = cluster->node(0).host().disk_limit();
+  limit.set({.limit = 2 * kSegmentSize});
+  // At first, the replica counts as lagging.
+  cluster->advance(20 * kSecond);
+  EXPECT_TRUE(limit.offload_horizon(GroupId(1)).has_value());
+  cluster->advance(Evictor::kOffloadPatience);
+  EXPECT_FALSE(limit.offload_horizon(GroupId(1)).has_value());
+  EXPECT_NE(limit.status().warning, "");
+}
+
+TEST_F(OffloadTest, OnlyTheLeadersAccessToTheStoreDecidesWhetherAFollowerEvicts) {
+  for (const bool leader_is_cut_off : {false, true}) {
+    SCOPED_TRACE(leader_is_cut_off);
+    serve(3);
+    set({.local_retention_ms = to_millis(kDay)});
+    const ShardKey older = append_evictable(100, Duration::zero());
+    append_and_publish(200);
+    const std::size_t follower = (leader() + 1) % 3;
+    health.cut_off = {leader_is_cut_off ? leader() : follower};
+    exceed_limit(10, follower);
+    clients->advance(2 * Evictor::kOffloadPatience);
+    EXPECT_EQ(shard().has_offloaded(), !leader_is_cut_off);
+    EXPECT_EQ(start_of(older) > Offset(0), leader_is_cut_off);
+  }
+}
+
+TEST_F(OffloadTest, DiskLimitSparesAStreamThatStaysLocalForever) {
+  serve();
+  set({.local_retention_ms = to_millis(kDay)});
+  append_and_publish(100);
+  set({.evict_after_ms = 0, .local_retention_ms = -1});
+  exceed_limit();
+  EXPECT_EQ(shard().local_from(), Offset(0));
 }
 
 TEST_F(OffloadTest, FullDisksTakeALargePublicationWhileProducersRetry) {

@@ -31,7 +31,6 @@ namespace {
 class KafkaTier : public ::testing::Test {
  protected:
   void SetUp() override {
-    cell.backup_interval = kHour;
     node = std::make_unique<testing::SimNode>(cell);
     ASSERT_TRUE(node->start());
     broker = std::make_unique<MemoryBroker>(
