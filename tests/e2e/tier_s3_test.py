@@ -146,7 +146,7 @@ class BucketSettings(TierCase):
             "<Expiration><Days>90</Days></Expiration></Rule></LifecycleConfiguration>")
         # A restart ends the lease.
         self.empty_cache()
-        self.logctl("append", "app/0", stdin="late\n")
+        self.logctl("append", "app/0", "--expect-offset", str(RECORDS // 2), stdin="late\n")
         self.wait_until(lambda: "offloading_paused" in self.problems(), "the pause is listed")
         self.assertRegex(self.problems(), r"lifecycle\s+rule\s+'tidy'")
         shard = self.shards("app")[0]
