@@ -880,7 +880,10 @@ def check_links_show_the_records_in_view_whatever_their_age(page):
         page.run("choose(rows.at(-2))")
         page.click("#copy-link")
         search, record = page.run("copied")
-        page.show(search)
+        page.show("#streams=shop")
+        # On a busy machine, all records can arrive between two frames.
+        page.run(f"""window.requestAnimationFrame = draw => setTimeout(() => draw(performance.now()), 500);
+            location.hash = {json.dumps(search)}""")
         page.expect(f"[{len(seen)} > 3, {json.dumps(seen)}.filter(msg => !{in_view}(-20).includes(msg))]", [True, []])
         page.show(record)
         page.expect_texts("#detail-message", [f"line {count - 2}"])

@@ -283,6 +283,13 @@ function reveal(row) {
   else if (hiddenBelow > 0) list.scrollTop += hiddenBelow;
 }
 
+function scrollToSelected() {
+  if (!selected) return;
+  // The newest rows may not be drawn yet, and the browser does not scroll beyond the sheet.
+  $('sheet').style.height = heightsOf(rows) + 'px';
+  list.scrollTop = topOf(selected) - viewHeight / 3;
+}
+
 // Returns the record a third down the view, which is where `state.at` is shown.
 export function recordInView() {
   let top = kEdge - list.scrollTop;
@@ -370,7 +377,7 @@ $('wrap').onclick = () => {
 };
 
 watch(['rows'], preserveScroll);
-watch(['context'], () => selected && (list.scrollTop = topOf(selected) - viewHeight / 3));
+watch(['context'], scrollToSelected);
 watch(['selection'], showSelection);
 watch(['address', 'fields', 'columns', 'streams'], showColumns);
 watch(['zone'], layOut);
