@@ -359,12 +359,15 @@ std::set<std::string> replaced_clusters(storage::ObjectStore& store,
     net::BackupRepository repository(store, cluster);
     const auto ages = net::read_ages(repository);
     const auto names = repository.backups();
-    if (!ages || !ages->newest || !names || names->empty()) continue;
-    last_backups[cluster] = *ages->newest;
+    if (!ages || !names || names->empty()) continue;
+    const std::optional<WallTime> newest = ages->newest;
+    const std::optional<WallTime> complete = ages->complete;
+    if (!newest) continue;
+    last_backups[cluster] = *newest;
     // The original must not be deleted until its successor can be restored.
-    if (!ages->complete) continue;
+    if (!complete) continue;
     const auto oldest = repository.backup(names->back());
-    first_backups[cluster] = oldest ? net::backup_start_time(*oldest) : *ages->complete;
+    first_backups[cluster] = oldest ? net::backup_start_time(*oldest) : *complete;
   }
   std::set<std::string> replaced;
   for (const auto& [original, last] : last_backups) {
