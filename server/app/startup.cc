@@ -34,7 +34,6 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
-#include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"

@@ -44,6 +44,35 @@ std::uint64_t room_above_limit(const DiskLimit::Size& size) {
   return size.capacity == 0 ? UINT64_MAX : std::max(highest_limit(size), size.limit) - size.limit;
 }
 
+using Steps = std::span<const storage::SpaceForecast::Step>;
+
+// Sets the horizons at which the oldest steps free at least `needed` bytes, or all that they can.
+// Returns the bytes. `from_every_group` adds the first step of the other groups, without counting
+// it.
+std::uint64_t take_oldest_steps(const std::map<GroupId, Steps>& groups, std::uint64_t needed,
+                                bool from_every_group, std::map<GroupId, WallTime>& horizons) {
+  // The steps of each group that are not taken yet, by the horizon of the first. A node can have
+  // 600,000 steps, and usually needs the oldest few percent, so they are merged and not sorted.
+  std::map<std::pair<WallTime, GroupId>, Steps> queue;
+  const auto enqueue = [&queue](GroupId group, Steps rest) {
+    if (!rest.empty()) queue.emplace(std::pair(rest.front().horizon, group), rest);
+  };
+  for (const auto& [group, steps] : groups) enqueue(group, steps);
+  std::uint64_t freed = 0;
+  while (!queue.empty() && freed < needed) {
+    const auto oldest = queue.extract(queue.begin());
+    const auto [horizon, group] = oldest.key();
+    freed += oldest.mapped().front().bytes;
+    horizons[group] = horizon;
+    enqueue(group, oldest.mapped().subspan(1));
+  }
+  if (from_every_group) {
+    for (const auto& [horizon, group] : std::views::keys(queue))
+      horizons.try_emplace(group, horizon);
+  }
+  return freed;
+}
+
 }  // namespace
 
 std::uint64_t DiskLimit::highest_for(std::uint64_t capacity) {
@@ -177,12 +206,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
   std::uint64_t unmeasured = 0;
   std::uint64_t overhead = 0;
-  // The steps of each group that are not taken yet, by the horizon of the first. A node can have
-  // 600,000 steps, and usually needs the oldest few percent, so they are merged and not sorted.
-  std::map<std::pair<WallTime, GroupId>, std::span<const storage::SpaceForecast::Step>> steps;
-  const auto enqueue = [&steps](GroupId group, std::span<const storage::SpaceForecast::Step> rest) {
-    if (!rest.empty()) steps.emplace(std::pair(rest.front().horizon, group), rest);
-  };
+  std::map<GroupId, Steps> steps;
   for (const auto& [group, report] : reports_) {
     const bool silent = report.at + kSilent < now;
     if (!report.forecast) {
@@ -200,7 +224,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     if (silent) continue;
     full |= report.usage.disk_full;
     about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
-    if (report.offload_only == plan.offload_only) enqueue(group, forecast.steps);
+    if (report.offload_only == plan.offload_only) steps[group] = forecast.steps;
   }
   // Bytes that may soon be gone count only as far as the file system cannot hold them. If they
   // never counted, a compaction could fail forever, or a long cleaning could let the disk fill up.
@@ -221,19 +245,11 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes - exempt;
   if (expected <= size_.limit) return plan;
   const std::uint64_t target = size_.limit - size_.limit / 100 * kSlackPercent;
-  while (!steps.empty()) {
-    if (expected <= target) break;
-    const auto oldest = steps.extract(steps.begin());
-    const auto [horizon, group] = oldest.key();
-    expected -= std::min(expected, oldest.mapped().front().bytes);
-    plan.horizons[group] = horizon;
-    enqueue(group, oldest.mapped().subspan(1));
-  }
-  if (plan.offload_only) {
-    // If the store is down, the groups must find that out together, and not one after another.
-    for (const auto& [horizon, group] : std::views::keys(steps))
-      plan.horizons.try_emplace(group, horizon);
-  }
+  // If the store is down, the groups must find that out together, and not one after another.
+  const std::uint64_t freed =
+      take_oldest_steps(steps, expected - target,
+                        /*from_every_group=*/plan.offload_only, plan.horizons);
+  expected -= std::min(expected, freed);
   plan.blocked = expected > size_.limit && !plan.offload_only;
   return plan;
 }

@@ -195,15 +195,15 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
   const auto table = node.host()->router().table();
   for (const auto& [group, hosted] : *groups) {
     const auto offload_horizon = limit.offload_horizon(group);
-    const auto horizon = offload_horizon ? offload_horizon : limit.horizon(group);
+    const auto horizon = offload_horizon.or_else([&] { return limit.horizon(group); });
     if (!horizon || hosted->data() == nullptr) continue;
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
       const auto* const route = table->find(key.stream);
-      if (route == nullptr || route->evict_after_ms < 0) continue;
       // The records of a tiered stream are offloaded instead, and only once they are published.
       const bool tiered = streams_[key.stream].tiered;
       // A forecast for an eviction need not count on offloading, which may have stalled.
-      if (tiered != offload_horizon.has_value()) continue;
+      if (route == nullptr || route->evict_after_ms < 0 || tiered != offload_horizon.has_value())
+        continue;
       const Offset end = tiered ? hosted->data()->state().offloadable_until(key) : shard.next;
       // The streams of a group share one horizon, so it can pass records that are below their
       // minimum age. check_start() verifies that those stay. An offload has no minimum age.
@@ -235,7 +235,7 @@ void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
   const std::uint64_t excess = std::max(excess_bytes(node), std::ranges::max(seen.excesses));
   // Eviction aims at 2% below the limit, and proceeds in whole segments. Every group offloads one
   // segment in any case.
-  const std::uint64_t segments = plan.data_groups * (offload_horizon ? 2U : 1U);
+  const std::uint64_t segments = std::uint64_t{plan.data_groups} * (offload_horizon ? 2U : 1U);
   const std::uint64_t slack = plan.disk_limit / 50 + segments * plan.segments.segment_bytes_max;
   const std::uint64_t requested = requested_bytes(node);
   if ((excess > 0 || !is_latest) && requested <= excess + slack) return;

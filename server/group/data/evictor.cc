@@ -99,13 +99,7 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   const bool above_limit = report_usage(usage, now.monotonic);
   const bool lags = above_limit && (may_lag(now.monotonic) || !starts_known);
   if (!lags || !usage.disk_full || full_since_ == MonotonicTime()) full_since_ = now.monotonic;
-  // The next leader may reach the store, and evictions must end as soon as offloading works again.
-  if (wanted_offload_ &&
-      (wanted_offload_->term != led_term(replica) ||
-       (wanted_offload_->has_stalled && wanted_offload_->progress != offload_progress()))) {
-    reset_forecast();
-    wanted_offload_.reset();
-  }
+  review_wanted_offload();
   if (!above_limit) {
     reset_forecast();
     wanted_offload_.reset();
@@ -118,7 +112,6 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
     if (!forecast_steps_ && now.monotonic >= next_forecast_) {
       // A replica that lags cannot tell when nothing is left to offload.
       const bool offloads_first = !lags && !deps_.state.tier().sublists().empty();
-      if (!offloads_first) wanted_offload_.reset();
       begin_forecast(now, lags, offloads_first ? Means::kOffloading : Means::kBoth);
     }
     request_space(now.monotonic);
@@ -159,6 +152,7 @@ bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
 }
 
 void Evictor::begin_forecast(const Now& now, bool lags, Means means) {
+  if (means == Means::kBoth) wanted_offload_.reset();
   const auto table = deps_.router.table();
   if (table == nullptr) return;
   forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) -> std::optional<WallTime> {
@@ -178,16 +172,10 @@ void Evictor::continue_forecast() {
   forecast_steps_ = nullptr;
   const MonotonicTime now = deps_.env.now().monotonic;
   const bool offload_only = next_means_ == Means::kOffloading;
-  if (offload_only && forecast->steps.empty()) {
-    wanted_offload_.reset();
+  if (offload_only && forecast->steps.empty())
     return begin_forecast(deps_.env.now(), false, Means::kBoth);
-  }
-  if (offload_only && has_offloading_stalled(now)) {
-    wanted_offload_->has_stalled = true;
-    // The request continues, and must cover some record, or the store's return would go unnoticed.
-    wanted_offload_->horizon = std::max(wanted_offload_->horizon, forecast->steps.front().horizon);
+  if (offload_only && has_offloading_stalled(forecast->steps.front().horizon, now))
     return begin_forecast(deps_.env.now(), false, Means::kEviction);
-  }
   // An operator who allows more evictions must not wait for minutes while the disk fills.
   constexpr Duration kPauseMax = 30 * kSecond;
   next_forecast_ =
@@ -208,10 +196,25 @@ std::uint64_t Evictor::offload_progress() const {
   return sum;
 }
 
+// The next leader may reach the store, and evictions must end as soon as offloading works again.
+void Evictor::review_wanted_offload() {
+  if (!wanted_offload_) return;
+  const bool has_resumed =
+      wanted_offload_->has_stalled && wanted_offload_->progress != offload_progress();
+  if (!has_resumed && wanted_offload_->term == led_term(deps_.replica)) return;
+  reset_forecast();
+  wanted_offload_.reset();
+}
+
 // Only the leader's view of the store matters, so a replica judges by what it applies.
-bool Evictor::has_offloading_stalled(MonotonicTime now) {
+bool Evictor::has_offloading_stalled(WallTime oldest, MonotonicTime now) {
   if (wanted_offload_ && wanted_offload_->progress != offload_progress()) wanted_offload_.reset();
-  return wanted_offload_ && now >= wanted_offload_->since + kOffloadPatience;
+  if (!wanted_offload_) return false;
+  // The request continues when the node has no horizon, as while another group lags. It must cover
+  // some record, or a working store would go unnoticed.
+  wanted_offload_->horizon = std::max(wanted_offload_->horizon, oldest);
+  wanted_offload_->has_stalled = now >= wanted_offload_->since + kOffloadPatience;
+  return wanted_offload_->has_stalled;
 }
 
 std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,
@@ -256,9 +259,7 @@ void Evictor::request_space(MonotonicTime now) {
   if (const auto horizon = deps_.limit.offload_horizon(replica.group())) {
     if (!wanted_offload_)
       wanted_offload_ = {.since = now, .term = led_term(replica), .progress = offload_progress()};
-    wanted_offload_->horizon = *horizon;
-  } else if (wanted_offload_ && !wanted_offload_->has_stalled) {
-    wanted_offload_.reset();
+    wanted_offload_->horizon = std::max(wanted_offload_->horizon, *horizon);
   }
   const std::pair horizons(deps_.limit.horizon(replica.group()).value_or(WallTime()),
                            wanted_offload_ ? wanted_offload_->horizon : WallTime());

@@ -112,7 +112,7 @@ class Evictor {
     MonotonicTime since{};
     Term term{};
     std::uint64_t progress = 0;
-    // True once the forecasts no longer count on it, so that the node gives no horizon for it.
+    // True once the forecasts no longer count on it.
     bool has_stalled = false;
   };
   // What a forecast counts on to free space.
@@ -127,8 +127,11 @@ class Evictor {
   void reset_forecast();
   // Returns a number that changes whenever this replica applies an offload.
   [[nodiscard]] std::uint64_t offload_progress() const;
+  // Ends the wait for an offload if the leader has changed, or if a stalled one has succeeded.
+  void review_wanted_offload();
   // Brings `wanted_offload_` up to date, and returns true if it has outlasted kOffloadPatience.
-  [[nodiscard]] bool has_offloading_stalled(MonotonicTime now);
+  // `oldest` is the horizon of the first step that offloading could take.
+  [[nodiscard]] bool has_offloading_stalled(WallTime oldest, MonotonicTime now);
   // Sends the leader the horizons that the node has for this group, if any.
   void request_space(MonotonicTime now);
   // Returns the append time up to which the stream's records may be evicted; nullopt for never.

@@ -415,6 +415,25 @@ TEST_F(OffloadTest, EvictionWaitsForTheStoreOnlyBriefly) {
   EXPECT_FALSE(shard().has_offloaded());
 }
 
+TEST_F(OffloadTest, BriefLagOfAnotherGroupDoesNotRestartTheWait) {
+  serve();
+  set({.local_retention_ms = to_millis(kDay)});
+  const ShardKey older = append_evictable(100, Duration::zero());
+  append_and_publish(200);
+  health.is_safe = false;
+  exceed_limit(10);
+  clients->advance(kSettle);
+  // The node has no horizons until this group has a forecast, or is forgotten.
+  constexpr GroupId kOther(2);
+  DiskLimit& limit = cluster->node(0).host().disk_limit();
+  static_cast<void>(limit.report_usage(kOther, {}, 2, cluster->now()));
+  clients->advance(kSecond);
+  EXPECT_FALSE(limit.offload_horizon(GroupId(1)).has_value());
+  limit.forget(kOther);
+  clients->advance(2 * kSettle);
+  EXPECT_GT(start_of(older), Offset(0));
+}
+
 TEST_F(OffloadTest, StalledOffloadResumesAlthoughNothingIsEvictable) {
   serve();
   set({.local_retention_ms = to_millis(kDay)});
