@@ -61,11 +61,10 @@ bool DiskLosses::any_missing() const {
     if (each->state() != SimNode::State::kServing) return false;
     return std::ranges::any_of(each->host()->replicas(), [this](const server::Replica* replica) {
       const raft::Core& core = replica->core();
-      const raft::Membership& members = core.membership_at(core.commit());
-      // A sole voter promotes two learners at once.
-      const auto voters = members.voters.size() == 1 ? members.members() : members.voters;
+      // A learner counts too: it may be promoted, because it was recently healthy.
       return core.role() == raft::Role::kLeader &&
-             std::ranges::any_of(voters, [this](const ReplicaId& voter) { return lost(voter); });
+             std::ranges::any_of(core.membership_at(core.commit()).members(),
+                                 [this](const ReplicaId& member) { return lost(member); });
     });
   });
 }

@@ -56,7 +56,7 @@ class DiskLosses {
   // True if `node` may lose its disk without breaking the invariant above. Returns false if a group
   // has no running replica, because then its members are unknown.
   [[nodiscard]] bool may_lose(const SimNode& node) const;
-  // True if a voter of some group has lost its disk, and was not replaced yet.
+  // True if a member of some group has lost its disk, and was not replaced yet.
   [[nodiscard]] bool any_missing() const;
   // True if `voters` may become the voters of a group without breaking the invariant above.
   [[nodiscard]] bool may_become_voters(const std::vector<ReplicaId>& voters) const;
