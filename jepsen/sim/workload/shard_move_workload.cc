@@ -113,7 +113,19 @@ void SimInternalClient::deliver(const PendingCallPtr& pending_call, SimNode& to,
   const auto blocked = [this](const SimNode& one, const SimNode& other) {
     return network_.link(one.number(), other.number()).blocked(world_.now());
   };
-  if (to.state() != SimNode::State::kServing || blocked(pending_call->from, to)) return;
+  if (blocked(pending_call->from, to)) return;
+  if (to.state() != SimNode::State::kServing) {
+    // A real client fails to connect. Only a call that is never repeated depends on learning that.
+    SimNode& from = pending_call->from;
+    if (!reply || pending_call->call.retry != net::Retry::kNever ||
+        from.lives() != pending_call->life)
+      return;
+    return from.later(Duration::zero(), [pending_call] {
+      finish(*pending_call, {.error = Error(Errc::kUnavailable, "connection refused"),
+                             .response = {},
+                             .payload = {}});
+    });
+  }
   to.later(Duration::zero(), [this, pending_call, &to, reply, blocked] {
     const net::Call& call = pending_call->call;
     server::dispatch(
