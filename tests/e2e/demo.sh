@@ -103,20 +103,27 @@ write_log() { # stream
 start_producer() { # stream, server
   mkfifo "$work_dir/$1.pipe"
   write_log "$1" >"$work_dir/$1.pipe" &
-  helpers+=($!)
   logctl --quiet streams create "$1" --shards 1
   "$bin/logctl" --endpoints "${endpoints[$2]},$(printf '%s,' "${endpoints[@]}")" append "$1" --json \
     <"$work_dir/$1.pipe" >"$work_dir/$1.out" 2>&1 &
   appends+=($!)
-  helpers+=($!)
   say "   \$ $1 | logctl append $1 --json        (through server $2)"
 }
 
-# Prints an unused port below the kernel's ephemeral range.
-free_port() {
-  local port=$((20000 + RANDOM % 10000))
-  while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
-  echo "$port"
+# Sets `first_port` to the first of five unused ports below the kernel's ephemeral range. A server's
+# port is unused until it starts and while it is down, so a file keeps other demos away.
+reserve_ports() {
+  local port
+  while true; do
+    first_port=$((20000 + 5 * (RANDOM % 2000)))
+    for ((port = first_port; port < first_port + 5; port++)); do
+      if (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then continue 2; fi
+    done
+    : >"$work_dir/ports-$first_port"
+    # The directories of other demos are beside this one.
+    set -- "${work_dir%/*}"/demo.*/"ports-$first_port"
+    if [ $# = 1 ]; then return; fi
+  done
 }
 
 # ---------------------------------------------------------------- measurements
@@ -215,7 +222,8 @@ done
 [ ${#streams[@]} -gt 0 ] || die "no input logs found on this machine"
 
 # Chosen before the servers start, because the first producer needs all addresses.
-for node in 1 2 3 4; do endpoints[node]=127.0.0.1:$(free_port); done
+reserve_ports
+for node in 1 2 3 4; do endpoints[node]=127.0.0.1:$((first_port + node)); done
 
 say "1. One server starts, and a producer appends to it"
 start_node "$bin" 1
@@ -263,7 +271,7 @@ say "   It has copied every record from the others after $(seconds_since "$kille
 
 say
 say "5. Server 4 replaces server 1, which is drained and removed"
-console=127.0.0.1:$(free_port)
+console=127.0.0.1:$first_port
 start_node "$bin" 4 --join "${endpoints[2]}" --http "$console"
 say "   \$ logd --data data-4 --listen ${endpoints[4]} --join ${endpoints[2]} --http $console"
 wait_until joined "${endpoints[4]}" || die "server 4 did not join"

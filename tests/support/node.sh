@@ -8,11 +8,10 @@ die() {
 }
 
 # Sets `work_dir`, a temporary directory for this run under build/. On exit it is removed, and
-# every process started through start_node or listed in `helpers` is killed.
+# every background job is killed.
 make_work_dir() {
   mkdir -p build
   work_dir=$(mktemp -d "$PWD/build/${1:?}.XXXXXX")
-  helpers=()
   # Indexed by server number.
   processes=() endpoints=()
   trap 'remove_work_dir' EXIT
@@ -24,7 +23,8 @@ remove_work_dir() {
   set +e
   trap '' INT TERM HUP
   local process
-  for process in "${processes[@]}" "${helpers[@]}"; do
+  # Only running jobs: the ID of a process that has ended may belong to another program by now.
+  for process in $(jobs -pr); do
     kill -9 "$process" 2>/dev/null && wait "$process" 2>/dev/null
   done
   rm -rf "$work_dir"
@@ -61,7 +61,9 @@ serving() { # number
   [ -s "$work_dir/port-$1" ] && return 0
   kill -0 "${processes[$1]}" 2>/dev/null || {
     cat "$work_dir/logd-$1.log" >&2
-    die "logd exited unexpectedly"
+    local status=0
+    wait "${processes[$1]}" || status=$?
+    die "logd $1 exited with status $status: $(tail -n 1 "$work_dir/logd-$1.log" | cut -d ' ' -f 2-)"
   }
   return 1
 }
