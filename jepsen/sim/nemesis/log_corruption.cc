@@ -132,9 +132,15 @@ std::vector<CorruptionInjector::Frame> CorruptionInjector::frames_of(
 }
 
 bool CorruptionInjector::holds(SimNode& node, GroupId group, const CorruptedRange& injected) const {
+  // Compression does not sync its rename, so a crash may bring back an intact file in place of the
+  // corrupt one that the node reads.
+  return holds(*node.disk().crash(1, kNothingUnsynced), group, injected) &&
+         holds(*node.disk().clone(), group, injected);
+}
+
+bool CorruptionInjector::holds(SimDisk& disk, GroupId group, const CorruptedRange& injected) const {
   const WithoutBuggify plain;
-  const auto snapshot_file = node.disk().crash(1, kNothingUnsynced);
-  const auto location = location_of(*snapshot_file, group);
+  const auto location = location_of(disk, group);
   if (!location) return false;
   const auto corruption_map =
       storage::CorruptionMap::make(*location->directory, location->options, {});

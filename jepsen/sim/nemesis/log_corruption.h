@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "raft/base/payload.h"
@@ -165,6 +166,7 @@ class CorruptionInjector {
   // ended.
   [[nodiscard]] bool others_elect(const SimNode& node, GroupId group) const;
   [[nodiscard]] bool holds(SimNode& node, GroupId group, const CorruptedRange& injected) const;
+  [[nodiscard]] bool holds(SimDisk& disk, GroupId group, const CorruptedRange& injected) const;
   // The newest entry covered by a snapshot file on the node's disk.
   [[nodiscard]] static Index snapshot_index(SimNode& node, GroupId group);
 
