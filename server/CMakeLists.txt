@@ -19,6 +19,7 @@ lignum_library(lignum_state
     state/meta/rule_table.cc
     state/meta/shard_balance.cc
     state/meta/stream_config.cc
+    state/meta/stream_deletion.cc
     state/meta/stream_size_retention.cc
     base/stream_validation.cc
     state/meta/user_table.cc
@@ -83,6 +84,7 @@ lignum_library(lignum_group
     group/meta/producer_id_allocator.cc
     group/meta/replica_allocator.cc
     group/meta/size_retention_messenger.cc
+    group/meta/stream_deleter.cc
     group/router.cc
     group/size_retention_state.cc
     group/tier_cache.cc
@@ -172,6 +174,7 @@ lignum_library(lignum_service
     service/quota.cc
     service/read_replies.cc
     service/authorization.cc
+    service/pending_limits.cc
     service/search.cc
     service/shard_section_routing.cc
     service/added_shards.cc

@@ -132,6 +132,7 @@ lignum_library(lignum_verify
 lignum_library(lignum_text
   SOURCES
     text/address_range.cc
+    text/cluster_settings.cc
     text/measure.cc
     text/regex_limit.cc
     text/spelling.cc

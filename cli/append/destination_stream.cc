@@ -84,7 +84,8 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
   if (!options.create) {
     return fail(Errc::kNotFound, fmt::format("stream '{0}' does not exist; create it with 'logctl "
-                                             "streams create {0}' or append with --create",
+                                             "streams create {0}' or append with --create. If it "
+                                             "was deleted, see 'logctl streams undo'",
                                              stream));
   }
   if (name.shard && options.expected_offset) {

@@ -4,17 +4,22 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
+#include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "cli/apply/definitions.h"
 #include "cli/apply/plan.h"
 #include "net/client/admin/admin_json.h"
+#include "net/client/client.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/text/encoding.h"
@@ -103,17 +108,46 @@ bool only_extends_rule(const json::object& before, const json::object& after) {
          (next == std::string::npos || is[next] == '|' || is[next] == ',');
 }
 
+// "12m" is easily meant as twelve months, so the unit is spelled out.
+std::string period_in_words(std::chrono::milliseconds period) {
+  constexpr std::array<std::pair<std::int64_t, const char*>, 4> kUnits = {
+      {{86'400'000, "day"}, {3'600'000, "hour"}, {60'000, "minute"}, {1000, "second"}}};
+  for (const auto& [ms, unit] : kUnits) {
+    const std::int64_t count = period.count() / ms;
+    if (count > 0 && period.count() % ms == 0)
+      return fmt::format("{} {}{}", count, unit, count == 1 ? "" : "s");
+  }
+  return fmt::format("{} milliseconds", period.count());
+}
+
+std::string describe_limits(const PendingChange& limits) {
+  std::vector<std::string> parts;
+  if (limits.retention)
+    parts.push_back("the records older than " + period_in_words(*limits.retention));
+  if (limits.retention_bytes)
+    parts.push_back("the oldest records beyond " + human_bytes(*limits.retention_bytes));
+  const std::string amount =
+      limits.records
+          ? fmt::format(" (about {} of {})", grouped(*limits.records), grouped(limits.all_records))
+          : "";
+  return fmt::format("deletes {}{}", fmt::join(parts, " and "), amount);
+}
+
 }  // namespace
 
-std::string stream_data_loss(const json::object& before, const json::object& after) {
+std::string describe_pending(const PendingChange& pending, Zone zone) {
+  return fmt::format("from {} on, it {}", short_time(pending.due, zone), describe_limits(pending));
+}
+
+std::string stream_data_loss(const json::object& before, const json::object& after,
+                             const std::optional<PendingChange>& at_once) {
   if (before.empty()) return {};
   std::vector<std::string> ways;
-  const auto check = [&](std::string_view name, const std::string& effect) {
-    if (lowers_limit(before, after, name)) ways.push_back(effect + limit_text(after, name));
-  };
-  check("retention", "deletes the records older than ");
-  check("retention_bytes", "deletes the oldest records beyond ");
-  check("evict", "lets a node at its disk limit delete the records older than ");
+  if (at_once) ways.push_back(describe_limits(*at_once));
+  if (lowers_limit(before, after, "evict")) {
+    ways.push_back("lets a node at its disk limit delete the records older than " +
+                   limit_text(after, "evict"));
+  }
   if (after.contains("compact") && !before.contains("compact")) {
     ways.emplace_back("keeps only the newest record of each key, which cannot be undone");
   }

@@ -1,15 +1,18 @@
 #pragma once
 
-// Decides which changes of settings can delete records or store secrets. Where that cannot be
-// known, the answer is yes. The arguments are canonical members (plan.h), and are empty for an
-// object that does not exist. Each function returns a phrase such as "deletes the records older
-// than 3d", or an empty string if the change is safe.
+// Decides which changes of settings can irreversibly delete records or store secrets. Where that
+// cannot be known, the answer is yes. The arguments are canonical members (plan.h), and are empty
+// for an object that does not exist. Each function returns a phrase such as "deletes the records
+// older than 3d", or an empty string if the change is safe.
 
 #include <array>
 #include <boost/json/object.hpp>
+#include <optional>
 #include <string>
 
 #include "cli/apply/plan.h"
+#include "net/client/client.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -17,8 +20,12 @@ namespace lignum::cli {
 inline constexpr std::array<const char*, 3> kLimitMembers = {"retention", "retention_bytes",
                                                              "evict"};
 
+// Only the nodes know whether a lower retention waits. `at_once` is their answer (StreamPreview).
 [[nodiscard]] std::string stream_data_loss(const boost::json::object& before,
-                                           const boost::json::object& after);
+                                           const boost::json::object& after,
+                                           const std::optional<PendingChange>& at_once = {});
+// Returns "from TIME on, it deletes the records older than 12 minutes (...)" for pending limits.
+[[nodiscard]] std::string describe_pending(const PendingChange& pending, Zone zone);
 [[nodiscard]] std::string policy_data_loss(const boost::json::object& before,
                                            const boost::json::object& after);
 // `stored` has the cluster's ingest rules before the change.

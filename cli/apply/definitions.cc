@@ -40,9 +40,9 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::array<std::string_view, 9> kDefinitionLists = {
-    "policies",  "ingest_rules", "streams", "users",   "roles",
-    "receivers", "alerts",       "metrics", "searches"};
+constexpr std::array<std::string_view, 10> kDefinitionLists = {
+    "settings", "policies",  "ingest_rules", "streams", "users",
+    "roles",    "receivers", "alerts",       "metrics", "searches"};
 // These are text even without quotes, so that `query: 500` searches for "500".
 constexpr std::array<std::string_view, 4> kAlwaysText = {"name", "owner", "query", "logql"};
 // YAML's aliases can multiply the contents of a small file, and can contain themselves.

@@ -1,6 +1,7 @@
 #include "cli/apply/kinds.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -18,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/apply/data_loss.h"
 #include "cli/apply/definitions.h"
 #include "cli/apply/diff.h"
 #include "cli/apply/plan.h"
@@ -36,6 +38,7 @@
 #include "raft/base/error.h"
 #include "storage/format/feature_level.h"
 #include "storage/text/stream_settings_text.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -157,10 +160,21 @@ Result<ObjectsByName> fetch_streams(Session& session) {
   return objects;
 }
 
+std::string stream_remarks(const json::object& before, const StreamDescription& stream, Zone zone) {
+  std::vector<std::string> remarks;
+  if (before.at("shard_count") != stream_members(stream).at("shard_count"))
+    remarks.emplace_back("keys will map to other shards, and shards cannot be removed again");
+  if (!before.contains("local_retention") && stream.local_retention)
+    remarks.emplace_back("the stream becomes tiered, which cannot be undone");
+  if (stream.pending) remarks.push_back(describe_pending(*stream.pending, zone));
+  return fmt::to_string(fmt::join(remarks, "; "));
+}
+
 Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep& step) {
   if (has_pattern({step.name})) return bad_member("name", "a pattern belongs in 'policies'");
   TRY_ASSIGN(settings, requested_stream(step));
-  TRY_ASSIGN(stream, preview_stream(session.client, step.name, as_stream_changes(settings)));
+  TRY_ASSIGN(preview, preview_stream(session.client, step.name, as_stream_changes(settings)));
+  const StreamDescription& stream = preview.stream;
   if (const json::value* const compact = step.request.if_contains("compact");
       compact != nullptr && (unquoted_json(*compact) == "true") != is_compacted_stream(stream)) {
     return bad_member("compact", "contradicts cleanup.policy; a compacted stream stays compacted");
@@ -171,12 +185,11 @@ Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep&
   for (const char* name : {"compact", "config"}) {
     if (result.contains(name)) after[name] = result.at(name);
   }
-  if (step.before && step.before->at("shard_count") != result.at("shard_count")) {
-    step.remark = "keys will map to other shards, and shards cannot be removed again";
-  }
-  if (step.before && !step.before->contains("local_retention") && stream.local_retention) {
-    if (!step.remark.empty()) step.remark += "; ";
-    step.remark += "the stream becomes tiered, which cannot be undone";
+  if (step.before) {
+    if (std::string remarks = stream_remarks(*step.before, stream, session.global.zone);
+        !remarks.empty())
+      step.remark = std::move(remarks);
+    step.data_loss = stream_data_loss(*step.before, after, preview.at_once);
   }
   step.after = std::move(after);
   return {};
@@ -512,6 +525,7 @@ constexpr ObjectKind rule_kind(const char* list, const char* noun) {
 // Policies and masks are in place before the streams and writers to which they apply. Users precede
 // roles, because a role can match the claims of a proxy, which is a user.
 constexpr std::array kObjectKinds = {
+    document_kind<DocumentKind::kSetting>("settings", "setting"),
     document_kind<DocumentKind::kPolicy>("policies", "policy"),
     document_kind<DocumentKind::kIngestRule>("ingest_rules", "ingest rule"),
     ObjectKind{.list = "streams",
@@ -587,12 +601,15 @@ Result<std::vector<StreamDescription>> current_streams(Client& client) {
               "the node cannot confirm its list of streams; see 'logctl cluster status'");
 }
 
-Result<StreamDescription> preview_stream(Client& client, const std::string& name,
-                                         const StreamChanges& changes) {
+Result<StreamPreview> preview_stream(Client& client, const std::string& name,
+                                     const StreamChanges& changes) {
   wire::Request request = net::change_stream_request(name, changes);
   request.mutable_change_stream()->set_dry_run(true);
   TRY_ASSIGN(response, send_dry_run(client, std::move(request)));
-  return net::description_of(response.change_stream().preview());
+  const wire::ChangeStreamReply& reply = response.change_stream();
+  StreamPreview preview{.stream = net::description_of(reply.preview())};
+  if (reply.has_at_once()) preview.at_once = net::pending_of(reply.at_once());
+  return preview;
 }
 
 json::object stream_members(const StreamDescription& stream) {
@@ -606,6 +623,10 @@ json::object stream_members(const StreamDescription& stream) {
     settings.evict_after = stream.evict_after.value_or(kNeverEvict);
     settings.local_retention = stream.local_retention;
   }
+  const PendingChange pending = stream.pending.value_or(PendingChange());
+  if (pending.retention) settings.retention = pending.retention;
+  if (pending.retention_bytes)
+    settings.retention_bytes = static_cast<std::int64_t>(*pending.retention_bytes);
   if (stream.divert_pushes) settings.divert_pushes = true;
   json::object members = limit_members(settings);
   members["compact"] = compacted;

@@ -4,6 +4,7 @@
 // normalize every object, so this code knows neither their limits nor their defaults.
 
 #include <boost/json/object.hpp>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -27,11 +28,16 @@ void note_if_managed(Session& session, const std::string& list, const std::strin
 
 // Like Client::list_streams(), but fails with kUnavailable if the list may be out of date.
 [[nodiscard]] Result<std::vector<StreamDescription>> current_streams(Client& client);
+struct StreamPreview {
+  StreamDescription stream;
+  // The limits that would delete records without a wait.
+  std::optional<PendingChange> at_once{};
+};
 // Returns the settings that Client::change_stream() would leave, or its error, and changes nothing.
 // A stream that does not exist is validated as a new one. Fails with kUnsupported on version 1.0.
-[[nodiscard]] Result<StreamDescription> preview_stream(Client& client, const std::string& name,
-                                                       const StreamChanges& changes);
-// Returns the canonical members of a stream.
+[[nodiscard]] Result<StreamPreview> preview_stream(Client& client, const std::string& name,
+                                                   const StreamChanges& changes);
+// Returns the canonical members of a stream. A pending limit counts as set.
 [[nodiscard]] boost::json::object stream_members(const StreamDescription& stream);
 
 }  // namespace lignum::cli

@@ -27,6 +27,7 @@
 #include "net/client/admin/admin_json.h"
 #include "net/client/admin/documents.h"
 #include "raft/base/error.h"
+#include "storage/text/cluster_settings.h"
 
 namespace lignum::cli {
 
@@ -83,6 +84,8 @@ int phase_of_step(const PlanStep& step) {
   const std::string_view list = step.kind->list;
   // A new stream would keep the limits of a policy that is pruned after its creation.
   if (list == "policies") return 0;
+  // The plan has judged the other steps by the old undo window.
+  if (list == "settings") return 7;
   // Other deletions come last, so that a renamed mask or alert is never missing. A drop rule
   // goes before the rules that mark the records which it must keep.
   if (!step.after) return step.before && step.before->contains("drop") ? 5 : 6;
@@ -138,17 +141,19 @@ class Planner {
     plan_.problems.emplace_back(code, fmt::format("{}{}: {}", where, step.title(), why));
   }
 
-  // Every step passes through here, so none escapes the check for data loss.
+  // Every step passes through here, so none escapes the check for data loss. That of a stream
+  // depends on its records, so the nodes have judged it.
   void add(PlanStep step) {
     const std::string list = step.kind->list;
     const json::object before = step.before.value_or(json::object());
     const json::object after = step.after.value_or(json::object());
-    if (list == "streams") step.data_loss = stream_data_loss(before, after);
     if (list == "policies") {
       step.data_loss = step.before
                            ? policy_data_loss(before, after)
                            : new_policy_data_loss(step.name, after, plan_.stored.objects[list]);
     }
+    if (list == "settings" && step.name == kDiskMinSetting && step.after && changes_object(step))
+      step.data_loss = "lets a node with a far lower limits.disk evict the records of all replicas";
     if (list == "ingest_rules" && changes_object(step)) {
       step.data_loss = ingest_rule_data_loss(step.name, before, after, plan_.stored.objects[list]);
     }

@@ -118,8 +118,8 @@ Result<BenchStreams> BenchStreams::pinned(Client& client, std::string_view prefi
 Result<void> BenchStreams::remove(Client& client) {
   Result<void> outcome;
   for (const std::string& name : std::exchange(made_, {})) {
-    auto deleted = client.delete_stream(name);
-    if (!deleted && outcome) outcome = std::move(deleted);
+    const auto deleted = client.request_deletion(name, {.now = true});
+    if (!deleted && outcome) outcome = std::unexpected(deleted.error());
   }
   return outcome;
 }

@@ -26,6 +26,7 @@ namespace lignum::cli {
   X(make_stat_command)         \
   X(make_ready_command)        \
   X(make_cluster_command)      \
+  X(make_settings_command)     \
   X(make_verify_command)       \
   X(make_version_command)      \
   X(make_context_command)      \

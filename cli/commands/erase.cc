@@ -34,6 +34,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/missing_field_hints.h"
 #include "net/client/tail/stream_selector.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -112,13 +113,14 @@ class ErasePass {
   Result<void> run() {
     const ReadOptions& records = options_.records;
     TRY_ASSIGN(wanted, records.filter());
-    TRY_ASSIGN(source, select_streams(session_.client, records));
+    TRY_ASSIGN(known, session_.client.list_streams());
+    TRY_ASSIGN(source, select_with_deleted(known));
     TailOptions& where = source.tail;
     where.start = records.start;
     where.until = records.until;
     where.skip_gaps = records.skip_gaps;
     const std::vector<std::string> streams = std::exchange(where.streams, {});
-    TRY(classify(streams));
+    TRY(classify(streams, known));
     for (const std::string& stream : streams) {
       if (session_.interrupted.load()) break;
       where.streams = {stream};
@@ -145,16 +147,46 @@ class ErasePass {
   [[nodiscard]] bool is_worth_repeating() const { return is_worth_repeating_; }
 
  private:
-  Result<void> classify(const std::vector<std::string>& streams) {
-    TRY_ASSIGN(known, session_.client.list_streams());
+  // An undo must not bring a secret back, so a name also selects the deleted streams that had it.
+  // Adds those to `known`, the other streams.
+  Result<ReadSource> select_with_deleted(std::vector<StreamDescription>& known) {
+    ReadOptions plan = options_.records;
+    TRY_ASSIGN(deleted, session_.client.list_deleted_streams());
+    const auto selects_any = [](const std::string& name, const auto& streams) {
+      return std::ranges::any_of(streams, [&](const auto& each) { return selects(name, each); });
+    };
+    std::erase_if(plan.streams, [&](const std::string& name) {
+      return selects_any(name, deleted) && !selects_any(name, known);
+    });
+    ReadSource source;
+    if (!plan.streams.empty()) {
+      TRY_ASSIGN(live, select_streams(session_.client, plan));
+      source = std::move(live);
+    }
+    for (StreamDescription& stream : deleted) {
+      if (!stream.unreadable && is_named(stream)) source.tail.streams.push_back(stream.name);
+      known.push_back(std::move(stream));
+    }
+    return source;
+  }
+
+  [[nodiscard]] static bool selects(const std::string& name, const StreamDescription& stream) {
+    if (name == kAllLogs || name == stream.name) return pattern_selects(name, stream);
+    return matches_pattern(name, std::string(net::original_name(stream.name)));
+  }
+  [[nodiscard]] bool is_named(const StreamDescription& stream) const {
+    return std::ranges::any_of(options_.records.streams,
+                               [&](const std::string& name) { return selects(name, stream); });
+  }
+
+  Result<void> classify(const std::vector<std::string>& streams,
+                        const std::vector<StreamDescription>& known) {
     std::set<std::string> unlisted(streams.begin(), streams.end());
     for (const StreamDescription& stream : known) {
       const auto policy = stream.config.find("cleanup.policy");
       if (policy != stream.config.end() && policy->second.contains("compact"))
         compacted_[stream.name] = policy->second;
-      if (unlisted.erase(stream.name) > 0 || !stream.unreadable) continue;
-      const auto covers = [&](const std::string& name) { return pattern_selects(name, stream); };
-      if (std::ranges::none_of(options_.records.streams, covers)) continue;
+      if (unlisted.erase(stream.name) > 0 || !stream.unreadable || !is_named(stream)) continue;
       report({Errc::kPermissionDenied,
               fmt::format("stream '{}' was not searched, because you may not read it; ask an "
                           "administrator to erase there",
@@ -190,7 +222,7 @@ class ErasePass {
         {Errc::kInvalidArgument,
          fmt::format("{} of stream '{}' cannot be erased, because its consumers expect a key in "
                      "every record (cleanup.policy={}). {} copy the other records to a new stream "
-                     "and delete this one",
+                     "and delete this one with --now",
                      records_text(unerasable_), stream_, policy, advice)});
   }
 
@@ -485,7 +517,7 @@ class EraseCommand final : public Command {
       return fail(Errc::kInvalidArgument,
                   "erase needs a filter or a time, such as --text WORD (a word by itself names a "
                   "stream); to delete all records, use 'logctl streams trim' or 'logctl streams "
-                  "delete'");
+                  "delete --now'");
     }
     return with_client(
         run_erase,

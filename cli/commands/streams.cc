@@ -24,6 +24,7 @@
 #include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/streams_trim.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -31,10 +32,9 @@
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
-#include "net/client/tail/tail_cursor.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
@@ -52,7 +52,8 @@ Examples:
   logctl streams describe app           # groups, offsets and sizes of its shards
   logctl streams set app --retention 1d
   logctl streams trim app --before 2h   # deletes the records older than two hours
-  logctl streams delete app)";
+  logctl streams delete app
+  logctl streams undo app               # returns it, or cancels a lower retention)";
 
 constexpr const char* kStreamsCreateHelp = R"(
 Examples:
@@ -71,11 +72,13 @@ If the stream exists with the same settings, create succeeds. If it has other se
 status is 6; change them with 'logctl streams set'.)";
 
 constexpr const char* kStreamsSetHelp = R"(
-Changes only the specified settings. Records outside the new retention limits are permanently
-deleted within seconds.
+Changes only the specified settings. A lower retention that would delete records is pending for 24
+hours (streams.undo_window in 'logctl settings'), and 'logctl streams undo' cancels it. --now skips
+that wait, and so does the topic setting retention.ms. A change that may delete records and cannot
+be undone asks for confirmation.
 
-A pattern such as 'k8s-*' changes all existing streams that match. If that may delete records at
-once, it asks for confirmation. For streams that are created later, see 'logctl policies'.
+A pattern such as 'k8s-*' changes all existing streams that match. For streams that are created
+later, see 'logctl policies'.
 
 --local-retention moves older records from the disks to the nodes' backup location (backup.url),
 where reads and searches still find them. That location then has their only copy, and the stream
@@ -113,11 +116,27 @@ An offset past the end of the shard is refused (exit status 6). An offset at its
 deletes nothing. Trimming the audit log, __audit, requires the cluster token.)";
 
 constexpr const char* kStreamsDeleteHelp = R"(
-Permanently deletes a stream and its records. Prompts for the stream name. If standard input is
-not a terminal, --yes is required.
+Deletes a stream: it disappears, and its name is free. Its records stay on the disks for 24 hours
+(streams.undo_window in 'logctl settings'), during which 'logctl streams undo' returns it. --now
+purges them at once. Prompts for the stream name. If standard input is not a terminal, --yes is
+required.
 
-Example:
-  logctl streams delete app --yes)";
+Examples:
+  logctl streams delete app
+  logctl streams delete app --now --yes
+  logctl streams delete app~4718592 --now   # purges a stream that is already deleted)";
+
+constexpr const char* kStreamsUndoHelp = R"(
+Cancels the lower retention that is pending for a stream, or returns a deleted stream with its
+records, offsets and consumer groups. 'logctl streams ls --deleted' lists the deleted streams, which
+are called NAME~ID.
+
+A log input creates its stream again within seconds. --replace then deletes that new stream, whose
+records stay readable under its NAME~ID until it is purged.
+
+Examples:
+  logctl streams undo app
+  logctl streams undo app~4718592 --replace)";
 
 struct StreamsCreateOptions {
   std::string stream;
@@ -127,6 +146,7 @@ struct StreamsCreateOptions {
 
 struct StreamsListOptions {
   ListFormat format = ListFormat::kTable;
+  bool deleted = false;
 };
 
 struct StreamsDescribeOptions {
@@ -144,18 +164,16 @@ struct StreamsSetOptions {
   WallTime now{};
 };
 
-struct StreamsTrimOptions {
-  std::string stream;        // or STREAM/SHARD
-  std::uint64_t before = 0;  // an offset; used if there is no time
-  std::optional<WallTime> before_time = std::nullopt;
-  bool yes = false;
-  bool dry_run = false;
-};
-
 struct StreamsDeleteOptions {
   std::string stream;
   bool yes = false;
   bool dry_run = false;
+  bool now = false;
+};
+
+struct StreamsUndoOptions {
+  std::string stream;
+  bool replace = false;
 };
 
 namespace json = boost::json;
@@ -168,6 +186,10 @@ std::string retention_text(const StreamDescription& stream) {
   if (stream.local_retention)
     text += fmt::format(" ({} local)", age_limit_text(stream.local_retention->count()));
   return text;
+}
+
+bool has_pending_limits(const StreamDescription& stream) {
+  return stream.pending && !net::is_deleted_name(stream.name);
 }
 
 std::string eviction_text(const StreamDescription& stream) {
@@ -191,14 +213,16 @@ Result<void> refuse_shard(const std::string& name) {
                                                   name, name.substr(0, slash)));
 }
 
-std::string describe_delete(const StreamDescription& stream) {
+std::string describe_delete(const StreamDescription& stream, bool is_final) {
   std::uint64_t records = 0;
   std::vector<std::uint32_t> silent;
   for (const auto& shard : stream.shards) {
     if (shard.unavailable) silent.push_back(shard.number.value());
     records += shard.records();
   }
-  const std::string start = fmt::format("Deleting stream {} permanently deletes ", stream.name);
+  const std::string start = fmt::format(
+      "Deleting stream {} {} ", stream.name,
+      is_final ? "permanently deletes" : "stops its readers and writers, and later purges");
   if (silent.empty()) {
     return start + fmt::format("its {} record{}", records, records == 1 ? "" : "s");
   }
@@ -278,7 +302,7 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
   return {error.code(), std::move(text)};
 }
 
-void tell(Session& session, const StreamDescription& stream, ListFormat format) {
+void tell_settings(Session& session, const StreamDescription& stream, ListFormat format) {
   if (format == ListFormat::kJson) {
     session.terminal.data(json::serialize(json_stream(stream)) + "\n");
     return;
@@ -291,6 +315,15 @@ void tell(Session& session, const StreamDescription& stream, ListFormat format) 
     session.terminal.status(
         "its records are deleted before they reach the local retention; raise --retention");
   }
+}
+
+void tell(Session& session, const StreamDescription& stream, ListFormat format) {
+  tell_settings(session, stream, format);
+  if (!stream.pending) return;
+  session.terminal.notice(fmt::format(
+      "stream {0}: a lower retention is pending: {1}. 'logctl streams undo {0}' cancels it, and "
+      "setting it with --now skips the wait",
+      stream.name, describe_pending(*stream.pending, session.global.zone)));
 }
 
 struct StreamSize {
@@ -326,11 +359,14 @@ Outcome run_streams_create(Session& session, const StreamsCreateOptions& options
 // Returns the streams that `streams set` changes for a pattern, or the one that it names.
 Result<std::vector<StreamDescription>> streams_to_set(Session& session,
                                                       const StreamsSetOptions& options) {
+  if (!has_pattern({options.stream})) {
+    TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
+    return std::vector{std::move(stream)};
+  }
   TRY_ASSIGN(streams, current_streams(session.client));
   const StreamChanges& changes = options.changes;
-  const bool skips_compacted = has_pattern({options.stream}) &&
-                               (changes.retention || changes.retention_bytes ||
-                                changes.local_retention || changes.evict_after || changes.shards);
+  const bool skips_compacted = changes.retention || changes.retention_bytes ||
+                               changes.local_retention || changes.evict_after || changes.shards;
   std::erase_if(streams, [&](const StreamDescription& stream) {
     if (!pattern_selects(options.stream, stream)) return true;
     if (!skips_compacted || !is_compacted_stream(stream)) return false;
@@ -345,22 +381,44 @@ Result<std::vector<StreamDescription>> streams_to_set(Session& session,
                           options.stream));
 }
 
-// Validates the change for each stream before any is changed, and returns their names. A pattern
-// can match more than its author knows, so deleting records needs a confirmation.
+// Version 1.0 has no dry run, and applies a lower limit at once.
+StreamPreview assumed_preview(const StreamDescription& stream, const StreamChanges& changes) {
+  StreamPreview preview{.stream = stream};
+  if (changes.evict_after) preview.stream.evict_after = changes.evict_after;
+  PendingChange lower;
+  if (changes.retention >= milliseconds(0) &&
+      changes.retention < stream.retention.value_or(milliseconds::max()))
+    lower.retention = changes.retention;
+  if (const std::int64_t bytes = changes.retention_bytes.value_or(-1);
+      bytes >= 0 && std::cmp_less(bytes, stream.retention_bytes.value_or(UINT64_MAX))) {
+    lower.retention_bytes = static_cast<std::uint64_t>(bytes);
+  }
+  const auto size = size_of(stream);
+  if ((lower.retention || lower.retention_bytes) && (!size || size->records > 0))
+    preview.at_once = lower;
+  return preview;
+}
+
+// Validates the change for each stream before any is changed, and returns their names. Deleting
+// records for good needs a confirmation.
 Result<std::vector<std::string>> confirm_set(Session& session, const StreamsSetOptions& options) {
   TRY_ASSIGN(streams, streams_to_set(session, options));
+  const bool needs_preview = options.dry_run || has_pattern({options.stream});
   std::vector<std::string> names;
   std::size_t losses = 0;
   for (const StreamDescription& stream : streams) {
-    TRY_ASSIGN(after, flag_value("nothing was changed",
-                                 preview_stream(session.client, stream.name, options.changes)));
+    auto previewed = preview_stream(session.client, stream.name, options.changes);
+    if (!needs_preview && !previewed && previewed.error().code() == Errc::kUnsupported)
+      previewed = assumed_preview(stream, options.changes);
+    TRY_ASSIGN(preview, flag_value("nothing was changed", std::move(previewed)));
+    StreamDescription& after = preview.stream;
     if (options.dry_run) tell(session, after, options.format);
     names.push_back(stream.name);
-    // An age limit cannot delete anything yet from a stream that is younger.
-    const auto age = std::chrono::ceil<milliseconds>(options.now - stream.created);
-    if (after.retention > age) after.retention.reset();
-    if (after.evict_after > age) after.evict_after.reset();
-    const std::string loss = stream_data_loss(stream_members(stream), stream_members(after));
+    // Nothing can be evicted yet from a stream that is younger than the minimum age.
+    if (after.evict_after > std::chrono::ceil<milliseconds>(options.now - stream.created))
+      after.evict_after.reset();
+    const std::string loss =
+        stream_data_loss(stream_members(stream), stream_members(after), preview.at_once);
     if (loss.empty()) continue;
     session.terminal.status(fmt::format("stream {}: the change {}", stream.name, loss));
     ++losses;
@@ -376,7 +434,10 @@ Result<std::vector<std::string>> confirm_set(Session& session, const StreamsSetO
 Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   TRY(refuse_shard(options.stream));
   std::vector<std::string> names = {options.stream};
-  if (has_pattern(names) || options.dry_run) {
+  const StreamChanges& changes = options.changes;
+  const bool may_delete = changes.retention || changes.retention_bytes || changes.evict_after ||
+                          !changes.config.empty();
+  if (has_pattern(names) || options.dry_run || (may_delete && !options.yes)) {
     TRY_ASSIGN(confirmed, confirm_set(session, options));
     names = std::move(confirmed);
   }
@@ -387,7 +448,7 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   }
   for (const std::string& name : names) {
     if (session.interrupted) return fail(Errc::kCancelled, "interrupted");
-    const auto changed = session.client.change_stream(name, options.changes);
+    const auto changed = session.client.change_stream(name, changes);
     if (!changed) {
       return explain(changed.error(),
                      {.what = fmt::format("stream '{}'", name), .done = "changed"});
@@ -408,8 +469,23 @@ const char* why_no_streams(const Session& session) {
          "streams create NAME' creates a stream";
 }
 
+std::vector<std::string> list_cells(const StreamDescription& stream, Zone zone) {
+  const std::optional<StreamSize> size = size_of(stream);
+  const std::string offloaded = size ? human_bytes(tier_totals(stream).offloaded_bytes) : "?";
+  const bool is_lowered = has_pending_limits(stream);
+  return {stream.name,
+          std::to_string(stream.shards.size()),
+          size ? grouped(size->records) : "?",
+          size ? human_bytes(size->bytes) : "?",
+          stream.local_retention ? offloaded : "-",
+          retention_text(stream) + (is_lowered ? " (lower one pending)" : ""),
+          eviction_in_effect(stream),
+          short_time(stream.pending && !is_lowered ? stream.pending->due : stream.created, zone)};
+}
+
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
-  TRY_ASSIGN(streams, session.client.list_streams());
+  TRY_ASSIGN(streams, options.deleted ? session.client.list_deleted_streams()
+                                      : session.client.list_streams());
   const bool any_tiered = std::ranges::any_of(
       streams, [](const StreamDescription& stream) { return stream.local_retention.has_value(); });
   const auto row = [any_tiered](std::vector<std::string> cells) {
@@ -418,7 +494,7 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
     return cells;
   };
   Table table(row({"STREAM", "SHARDS", "RECORDS", any_tiered ? "LOCAL" : "SIZE", "OFFLOADED",
-                   "RETENTION", "EVICT", "CREATED"}));
+                   "RETENTION", "EVICT", options.deleted ? "PURGED" : "CREATED"}));
   if (!streams.empty() && streams.front().unconfirmed) {
     session.terminal.status(
         "this list may be out of date: the node cannot reach the metadata leader; see 'logctl "
@@ -432,16 +508,11 @@ Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
       session.terminal.data(json::serialize(out) + "\n");
       continue;
     }
-    const std::optional<StreamSize> size = size_of(stream);
-    const std::string offloaded = size ? human_bytes(tier_totals(stream).offloaded_bytes) : "?";
-    table.add(row({stream.name, std::to_string(stream.shards.size()),
-                   size ? grouped(size->records) : "?", size ? human_bytes(size->bytes) : "?",
-                   stream.local_retention ? offloaded : "-", retention_text(stream),
-                   eviction_in_effect(stream), short_time(stream.created, session.global.zone)}));
+    table.add(row(list_cells(stream, session.global.zone)));
   }
   if (options.format == ListFormat::kJson) return ExitCode::kOk;
   if (streams.empty()) {
-    session.terminal.status(why_no_streams(session));
+    session.terminal.status(options.deleted ? "no deleted streams" : why_no_streams(session));
   } else {
     session.terminal.data(table.text());
   }
@@ -495,6 +566,13 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
                                     stream.id.value(), retention_text(stream),
                                     eviction_in_effect(stream), divert_suffix(stream),
                                     short_time(stream.created, session.global.zone)));
+  if (const auto& pending = stream.pending) {
+    session.terminal.data(
+        has_pending_limits(stream)
+            ? fmt::format("  pending: {}\n", describe_pending(*pending, session.global.zone))
+            : fmt::format("  deleted; it is purged at {}\n",
+                          short_time(pending->due, session.global.zone)));
+  }
   for (const auto& [name, value] : stream.config) {
     session.terminal.data(fmt::format("  {}={}\n", name, value));
   }
@@ -520,149 +598,84 @@ Outcome run_streams_describe(Session& session, const StreamsDescribeOptions& opt
   return ExitCode::kOk;
 }
 
+// An operator who repeats a deletion with --now means the stream that is already deleted, and not
+// one that a writer has created since.
+Result<void> refuse_ambiguous_purge(Client& client, const std::string& name) {
+  TRY_ASSIGN(deleted, client.list_deleted_streams());
+  const auto found = std::ranges::find(deleted, name, [](const StreamDescription& stream) {
+    return net::original_name(stream.name);
+  });
+  if (found == deleted.end()) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("a stream called {0} is already deleted; purge it with 'logctl streams "
+                          "delete {1} --now'. "
+                          "To purge a new {0} instead, first delete it without --now",
+                          name, found->name));
+}
+
 Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options) {
   TRY(refuse_shard(options.stream));
+  if (options.now) TRY(refuse_ambiguous_purge(session.client, options.stream));
   TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
-  const std::string what = describe_delete(stream);
-  if (options.dry_run) {
-    session.terminal.status(what + " (not done: --dry-run)");
-    return ExitCode::kOk;
+  if (net::is_deleted_name(stream.name) && !options.now) {
+    return fail(Errc::kInvalidArgument,
+                fmt::format("stream {} is already deleted; --now purges it", stream.name));
   }
-  if (!options.yes) TRY(confirm(session.terminal, what, stream.name));
-  if (const auto deleted = session.client.delete_stream(options.stream); !deleted) {
+  if (options.dry_run || !options.yes) {
+    TRY_ASSIGN(planned, session.client.request_deletion(options.stream,
+                                                        {.now = options.now, .dry_run = true}));
+    const std::string what = describe_delete(stream, !planned);
+    if (options.dry_run) {
+      session.terminal.status(what + " (not done: --dry-run)");
+      return ExitCode::kOk;
+    }
+    TRY(confirm(session.terminal, what, stream.name));
+  }
+  const auto deleted = session.client.request_deletion(options.stream, {.now = options.now});
+  if (!deleted) {
     return explain(deleted.error(),
                    {.what = fmt::format("stream '{}'", stream.name),
                     .done = "deleted",
                     .advice = fmt::format("check with 'logctl streams describe {}'", stream.name)});
   }
-  session.terminal.status(fmt::format("stream {} is deleted", stream.name));
+  session.terminal.status(
+      fmt::format("stream {} is {}", stream.name, options.now ? "purged" : "deleted"));
+  if (const std::optional<DeletedStream>& hidden = *deleted) {
+    session.terminal.status(
+        fmt::format("until {}, 'logctl streams undo {}' returns it; 'logctl streams delete {} "
+                    "--now' frees its space sooner",
+                    short_time(hidden->purged_at, session.global.zone), stream.name, hidden->name));
+  }
   return ExitCode::kOk;
 }
 
-// The range to delete from one shard: [start, before) of [start, next).
-struct Cut {
-  ShardNumber shard;
-  Offset start;
-  Offset next;
-  Offset before;
-};
-
-std::string records(std::uint64_t count) {
-  return fmt::format("{} record{}", count, count == 1 ? "" : "s");
-}
-
-// Returns an empty cut for each shard that the command names.
-Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardName& name) {
-  std::vector<Cut> cuts;
-  for (const StreamDescription::Shard& shard : stream.shards) {
-    if (name.shard && *name.shard != shard.number) continue;
-    if (shard.unavailable) {
-      if (name.shard) return std::unexpected(*shard.unavailable);
-      return fail(shard.unavailable->code(),
-                  fmt::format("shard {} cannot be reached: {}; nothing was deleted. Trim the "
-                              "others one by one, as {}/0",
-                              shard.number.value(), shard.unavailable->message(), stream.name));
-    }
-    cuts.push_back(
-        {.shard = shard.number, .start = shard.start, .next = shard.next, .before = shard.start});
+Outcome run_streams_undo(Session& session, const StreamsUndoOptions& options) {
+  TRY(refuse_shard(options.stream));
+  const auto undone = session.client.undo_stream(options.stream, options.replace);
+  if (!undone) {
+    return explain(undone.error(), {.what = fmt::format("stream '{}'", options.stream),
+                                    .done = "restored",
+                                    .advice = "check with 'logctl streams ls'"});
   }
-  if (cuts.empty() && name.shard) {
-    return fail(Errc::kNotFound,
-                fmt::format("stream {} has no shard {}; 'logctl streams describe {}' lists its "
-                            "shards",
-                            stream.name, name.shard->value(), stream.name));
-  }
-  return cuts;
-}
-
-// Rejects an offset past the end, which is probably a typo and would delete everything.
-Result<void> cut_at_offset(const StreamsTrimOptions& options, Cut& cut) {
-  if (options.before > cut.next.value()) {
-    return fail(Errc::kOffsetOutOfRange,
-                fmt::format("--before: offset {} is past the end of {}, {}; nothing was deleted",
-                            options.before, options.stream, cut.next.value()) +
-                    (cut.start == cut.next
-                         ? std::string(". It holds no records")
-                         : fmt::format(". --before {} deletes everything", cut.next.value())));
-  }
-  cut.before = std::max(cut.start, Offset(options.before));
-  return {};
-}
-
-// Cuts each shard at its first record at or after `time`, using the start positions of a tail.
-Result<void> cut_at_time(Session& session, const ShardName& name, WallTime time,
-                         std::vector<Cut>& cuts) {
-  TRY_ASSIGN(tail, session.client.tail({.streams = {name.stream},
-                                        .shard = name.shard,
-                                        .start = {.kind = TailStart::Kind::kTime, .time = time}}));
-  TRY_ASSIGN(positions, net::parse_cursor(tail->cursor()));
-  for (const auto& [key, position] : positions) {
-    const auto cut = std::ranges::find(cuts, key.shard, &Cut::shard);
-    if (cut != cuts.end()) cut->before = std::clamp(position.offset, cut->start, cut->next);
-  }
-  return {};
-}
-
-std::string describe(const StreamsTrimOptions& options, const std::vector<Cut>& cuts) {
-  std::uint64_t count = 0;
-  std::uint64_t all = 0;
-  for (const Cut& cut : cuts) {
-    count += cut.before - cut.start;
-    all += cut.next - cut.start;
-  }
-  std::string text = fmt::format("Trimming {} deletes {}{}", options.stream,
-                                 count == all ? "all its " : "", records(count));
-  if (cuts.size() == 1) {
-    const Cut& cut = cuts.front();
-    text += count == 1
-                ? fmt::format(" (offset {})", cut.start.value())
-                : fmt::format(" (offsets {} to {})", cut.start.value(), cut.before.value() - 1);
-  } else if (count < all) {
-    text += fmt::format(" of {}", all);
-  }
-  return text + " permanently";
-}
-
-Outcome run_streams_trim(Session& session, const StreamsTrimOptions& options) {
-  TRY_ASSIGN(name, parse_shard_name(options.stream));
-  if (!name.shard && !options.before_time) {
-    return fail(Errc::kInvalidArgument,
-                "trim needs STREAM/SHARD, because offsets are per shard; a time, such as 7d, trims "
-                "all shards");
-  }
-  TRY_ASSIGN(stream, session.client.describe_stream(name.stream));
-  TRY_ASSIGN(cuts, cuts_of(stream, name));
-  if (options.before_time) {
-    TRY(cut_at_time(session, name, *options.before_time, cuts));
-  } else {
-    TRY(cut_at_offset(options, cuts.front()));
-  }
-  if (std::ranges::all_of(cuts, [](const Cut& cut) { return cut.before == cut.start; })) {
-    session.terminal.status(options.before_time
-                                ? fmt::format("nothing to trim: {} holds no records from before {}",
-                                              options.stream,
-                                              short_time(*options.before_time, session.global.zone))
-                                : fmt::format("nothing to trim: {} begins at offset {}",
-                                              options.stream, cuts.front().start.value()));
+  const std::string& name = undone->stream.name;
+  if (!undone->was_deleted) {
+    session.terminal.status(fmt::format("stream {}: the lower retention is canceled; it is kept {}",
+                                        name, retention_text(undone->stream)));
     return ExitCode::kOk;
   }
-  // The error about a full disk advises a trim.
-  if (tier_totals(stream).offloaded_records != 0) {
-    session.terminal.status(
-        "a trim deletes the offloaded records first, which frees no disk space");
-  }
-  const std::string what = describe(options, cuts);
-  if (options.dry_run) {
-    session.terminal.status(what + " (not done: --dry-run)");
-    return ExitCode::kOk;
-  }
-  if (!options.yes) TRY(confirm(session.terminal, what, name.stream));
-  for (const Cut& cut : cuts) {
-    if (cut.before == cut.start) continue;
-    const std::string shard = fmt::format("{}/{}", name.stream, cut.shard.value());
-    const auto start = session.client.trim(name.stream, cut.shard, cut.before);
-    if (!start) return explain(start.error(), {.what = shard, .done = "trimmed"});
-    session.terminal.status(fmt::format("{} now begins at offset {}", shard, start->value()));
+  // A node above its disk limit may have evicted some, so the number matters.
+  const auto described = session.client.describe_stream(name);
+  const auto size = described ? size_of(*described) : std::nullopt;
+  session.terminal.status(fmt::format("stream {} is back{}", name,
+                                      size ? " with " + with_count(size->records, "record") : ""));
+  session.terminal.status(
+      "'logctl append' and 'logctl follow' end when their stream is deleted; restart them");
+  if (const auto& replaced = undone->replaced) {
+    session.terminal.notice(fmt::format(
+        "the stream that had taken its name is deleted, and is purged at {2}. To keep its records: "
+        "logctl read {1} -o json | logctl append {0} --records\nrestart its writers of version "
+        "1.0, which cannot follow this change",
+        name, replaced->name, short_time(replaced->purged_at, session.global.zone)));
   }
   return ExitCode::kOk;
 }
@@ -683,6 +696,9 @@ struct StreamsArguments {
   StreamsTrimOptions trim;
   std::string before;
   StreamsDeleteOptions remove;
+  StreamsUndoOptions undo;
+  bool deleted = false;
+  bool now = false;
   std::string output = "table";
 };
 
@@ -725,7 +741,9 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   declare_common_settings(*create, arguments);
   create->footer(kStreamsCreateHelp);
   with_output(create);
-  with_output(streams->add_subcommand("ls", "List streams"));
+  CLI::App* list = streams->add_subcommand("ls", "List streams");
+  list->add_flag("--deleted", arguments.deleted, "List the deleted streams that can still return");
+  with_output(list);
   CLI::App* set = streams->add_subcommand("set", "Change the settings of a stream, or add shards");
   set->add_option("STREAM", arguments.set.stream, "The stream, or a pattern such as 'k8s-*'")
       ->required();
@@ -736,6 +754,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   set->add_option("--evict", arguments.evict,
                   "When a disk limit may delete records: after:DURATION or never");
   declare_common_settings(*set, arguments);
+  set->add_flag("--now", arguments.now, "Apply a lower retention at once; cannot be undone");
   set->add_flag("-y,--yes", arguments.set.yes, "Do not ask for confirmation");
   set->add_flag("--dry-run", arguments.set.dry_run, "Only show the resulting settings");
   set->footer(kStreamsSetHelp);
@@ -756,8 +775,14 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   CLI::App* remove = streams->add_subcommand("delete", "Delete a stream and its records");
   remove->add_option("STREAM", arguments.remove.stream, "The stream")->required();
   remove->footer(kStreamsDeleteHelp);
+  remove->add_flag("--now", arguments.remove.now, "Purge the records at once; cannot be undone");
   remove->add_flag("-y,--yes", arguments.remove.yes, "Do not ask for confirmation");
   remove->add_flag("--dry-run", arguments.remove.dry_run, "Only show what would be deleted");
+  CLI::App* undo = streams->add_subcommand("undo", "Undo a deletion, or a lower retention");
+  undo->add_option("STREAM", arguments.undo.stream, "The stream, or NAME~ID")->required();
+  undo->add_flag("--replace", arguments.undo.replace,
+                 "Delete a new stream that has taken the name");
+  undo->footer(kStreamsUndoHelp);
 }
 
 // Settings is StreamOptions or StreamChanges.
@@ -828,6 +853,7 @@ Result<Action> prepare_set(const StreamsArguments& arguments, WallTime now) {
     return fail(Errc::kInvalidArgument, "change the retention and --config with separate commands");
   }
   options.changes = changes;
+  options.changes.now = arguments.now;
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
   return with_client(run_streams_set, options);
@@ -852,8 +878,11 @@ Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& 
   if (name == "set") return prepare_set(arguments, now);
   if (name == "trim") return prepare_trim(arguments, now);
   if (name == "delete") return with_client(run_streams_delete, arguments.remove);
+  if (name == "undo") return with_client(run_streams_undo, arguments.undo);
   TRY_ASSIGN(format, parse_list_format(arguments.output));
-  if (name == "ls") return with_client(run_streams_list, StreamsListOptions{.format = format});
+  if (name == "ls")
+    return with_client(run_streams_list,
+                       StreamsListOptions{.format = format, .deleted = arguments.deleted});
   return with_client(
       run_streams_describe,
       StreamsDescribeOptions{.stream = arguments.describe.stream, .format = format, .now = now});

@@ -18,7 +18,8 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*|*restrict*++
 *logctl* *receivers* *add*|*set*|*ls*|*test*|*restrict*|*rm*++
 *logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
-*logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*++
+*logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*|*undo*++
+*logctl* *settings* *ls*|*set*|*reset*++
 *logctl* *policies* *add*|*set*|*ls*|*rm*++
 *logctl* *searches* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
@@ -475,14 +476,14 @@ The flags of a rule:
 	setting, such as _min.compaction.lag.ms=0_. Succeeds if the stream already exists with the same settings. A
 	name consists of 1 to 249 characters from [A-Za-z0-9.\_-], cannot start with a dash, and cannot be
 	".", ".." or "\_\_consumer\_offsets".
-*ls*, *describe* _STREAM_
-	List the streams; show the shards of a stream. Supports *-o* *json*.
-*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*-y*, *--yes*] [*--dry-run*]
+*ls* [*--deleted*], *describe* _STREAM_
+	List the streams, or the deleted ones that can still return; show the shards of a stream. Supports *-o* *json*.
+*set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*--now*] [*-y*, *--yes*] [*--dry-run*]
 	Change the retention or the topic settings of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
 	then map to other shards, but *read* and *tail* keep the order of each key. With *--evict* _after:6h_, a node that is above its disk limit
 	may delete records that are at least six hours old; with _never_, the default of *create*, it may
 	not. See *--limits-disk* in *logd*(8). If _STREAM_ is a pattern, all existing streams that match are
-	changed, after a confirmation if that may delete records at once.
+	changed. A change that may delete records and cannot be undone needs a confirmation.
 	*--local-retention* moves older records to the nodes' backup location, which then has their only
 	copy. They remain readable. This cannot be undone, but _forever_ stops further offloading.
 	*--divert* _pushes_ lets Loki, OTLP and Elasticsearch requests avoid a shard that has lost its quorum.
@@ -491,8 +492,20 @@ The flags of a rule:
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
 	*--dry-run* only shows what would be deleted. Trimming the audit log requires the cluster token.
-*delete* _STREAM_ [*-y*, *--yes*] [*--dry-run*]
-	Delete a stream and its records.
+*delete* _STREAM_ [*--now*] [*-y*, *--yes*] [*--dry-run*]
+	Delete a stream. Until it is purged, after 24 hours by default, it is called _NAME~ID_. *--now* purges
+	it at once.
+*undo* _STREAM_ [*--replace*]
+	Cancel a pending retention, or return a deleted stream. *--replace* deletes a new stream that has taken
+	its name. A lower retention that would delete records is pending for as long as a deletion, unless it
+	was set with *--now*.
+
+# CLUSTER SETTINGS
+
+*settings ls*, *settings set* _NAME_ _VALUE_, *settings reset* _NAME_
+	List the settings that are stored in the cluster, change one, or give it its default.
+	_streams.undo_window_ is how long a deletion can be undone. _limits.disk_min_ confirms that nodes with
+	a disk limit this low may evict records. A change needs an administrator and feature level 2.
 
 # POLICIES
 
@@ -549,7 +562,7 @@ be queried (exit status 5, or 4 without permission on its stream). These command
 # APPLY AND EXPORT
 
 *apply* checks YAML files, prints how the cluster differs from them, and makes those changes. A file lists
-policies, ingest rules, streams, users, roles, receivers, alerts, metrics and searches, or is a rule file
+settings, policies, ingest rules, streams, users, roles, receivers, alerts, metrics and searches, or is a rule file
 of Loki. An omitted member returns to its default, except that a stream keeps its setting and a receiver
 its URL. After a failure, the same command continues. *export* prints the objects that you may change in
 that form, without keys and URLs.
@@ -567,7 +580,7 @@ that form, without keys and URLs.
 *--existing*
 	Apply the retention, eviction and diversion of the policies to existing streams too.
 *--allow-data-loss*
-	Allow changes that can delete records, such as a shorter retention or a new drop rule,
+	Allow changes that can delete records, such as an earlier eviction or a new drop rule,
 	and changes that remove or narrow an ingest rule with *mask* or *fields -*_NAME_.
 *-y*, *--yes*
 	Do not ask before such a change, or before deleting objects.

@@ -84,7 +84,7 @@ void delete_streams(FaultContext& fault_context, const Nodes& nodes) {
   if (created && !described && described.error().code() == Errc::kNotFound) {
     fault_context.recorder.violate("a stream that was created does not exist any more");
   }
-  const auto deleted = client->delete_stream(kStream);
+  const auto deleted = client->request_deletion(kStream, {.now = true});
   // A request with a known outcome follows all earlier requests in the log.
   const bool settled = deleted || deleted.error().code() == Errc::kNotFound;
   fault_context.deletion_pending =

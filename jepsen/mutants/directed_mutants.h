@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 66> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 71> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -432,6 +432,31 @@ inline constexpr std::array<MutantDescription, 66> kDirectedMutants = {{
      .place = "server/group/data/evictor.cc watch_limit",
      .bug = "a node evicts older records although it could offload newer ones",
      .test = "OffloadTest.OlderRecordsAreEvictedOnlyIfOffloadingIsNotEnough"},
+    {.mutant = Mutant::kDeletedShardsDropped,
+     .name = "deleted-shards-dropped",
+     .place = "server/group/data/data_group.cc propose_drops",
+     .bug = "the shards of a deleted stream are dropped before it is purged",
+     .test = "UndoTest.DeletedStreamReturnsThroughARestartAndAFailover"},
+    {.mutant = Mutant::kLowerLimitDoesNotWait,
+     .name = "lower-limit-does-not-wait",
+     .place = "server/service/pending_limits.cc finish",
+     .bug = "a pending limit is also set at once",
+     .test = "UndoTest.LowerLimitWaitsOnlyIfItDeletesRecords"},
+    {.mutant = Mutant::kWallClockEndsWait,
+     .name = "wall-clock-ends-wait",
+     .place = "server/group/meta/stream_deleter.cc on_tick",
+     .bug = "a wall clock that jumps ahead purges a deleted stream",
+     .test = "UndoTest.WaitEndsByTheMonotonicClock"},
+    {.mutant = Mutant::kEvictsBeforeDeletedStreams,
+     .name = "evicts-before-deleted-streams",
+     .place = "server/group/data/evictor.cc remedy_after_offloading",
+     .bug = "a node evicts older records although a deleted stream takes the space",
+     .test = "UndoTest.DeletedStreamsAreGivenUpFirstAndOnlyAsFarAsNeeded"},
+    {.mutant = Mutant::kAnyLimitEvicts,
+     .name = "any-limit-evicts",
+     .place = "server/group/data/evictor.cc accepted_limit",
+     .bug = "a node with a mistyped limit evicts the records of all replicas",
+     .test = "UndoTest.FarLowerDiskLimitEvictsNothingUntilItIsConfirmed"},
 }};
 
 }  // namespace lignum

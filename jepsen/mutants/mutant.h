@@ -199,6 +199,11 @@ enum class Mutant : std::uint8_t {
   kUnfitLeaderStays,
   kOffloadWithoutLease,
   kEvictsBeforeOffloading,
+  kDeletedShardsDropped,
+  kLowerLimitDoesNotWait,
+  kWallClockEndsWait,
+  kEvictsBeforeDeletedStreams,
+  kAnyLimitEvicts,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -121,9 +121,10 @@ class Run final : public NodeObserver {
     }
     if (plan.moves > Duration::zero()) {
       moves_ = std::make_unique<ShardMoveWorkload>(world_, network_, all_nodes(), plan.moves);
-    } else if (plan.workload.erases || plan.workload.grows || plan.workload.kafka) {
-      // A follower that purges asks its leader for a new entry, shard 0 reports a growth, and a
-      // broker requests producer IDs.
+    } else if (plan.workload.erases || plan.workload.grows || plan.workload.kafka ||
+               plan.workload.waiting_deletions) {
+      // A follower that purges asks its leader for a new entry, shard 0 reports a growth, a
+      // broker requests producer IDs, and a lower limit is compared with the shards.
       internal_client_ = std::make_unique<SimInternalClient>(world_, network_, all_nodes());
     }
     if (!plan.backups) return;

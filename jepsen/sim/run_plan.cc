@@ -18,6 +18,7 @@
 #include "jepsen/sim/kafka/kafka_plan.h"
 #include "jepsen/sim/nemesis/buggify_plan.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
+#include "jepsen/sim/workload/deletion_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/random.h"
@@ -438,6 +439,12 @@ void draw_group_growth(std::uint64_t seed, RunPlan& plan) {
     plan.node.replicas_wanted = plan.node.data_groups + 1;
 }
 
+void draw_compaction(std::uint64_t seed, RunPlan& plan) {
+  // Its model of the stream assumes that no acknowledged record is lost.
+  plan.workload.compacts = !plan.faults.beyond && plan.faults.quorum == Duration::zero() &&
+                           Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
+}
+
 void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
   plan.upgrades =
       plan.faults.placement > Duration::zero() && Random(seed, "makes upgrades").chance(2, 3);
@@ -446,6 +453,19 @@ void draw_feature_level(std::uint64_t seed, RunPlan& plan) {
       Random(seed, "feature level").chance(1, plan.upgrades ? 2 : 6)) {
     plan.node.feature_level = kFirstFeatureLevel;
   }
+}
+
+// The other seeds keep their behavior, because many are known to expose a bug.
+void draw_waiting_deletions(std::uint64_t seed, RunPlan& plan) {
+  constexpr std::uint64_t kFirstSeed = 10'000'000'900'000;
+  // The model assumes that no committed entry is lost, and that deletions wait from the start.
+  if ((seed < kFirstSeed && (seed < 96 || seed > 100)) || plan.faults.beyond ||
+      plan.faults.quorum != Duration::zero() || plan.node.feature_level < kUndoLevel) {
+    return;
+  }
+  const std::uint64_t draw = Random(seed, "waiting deletions").below(seed < kFirstSeed ? 3 : 6);
+  if (draw < 2) plan.workload.waiting_deletions = DeletionWorkload::Kind::kUndone;
+  if (draw == 2) plan.workload.waiting_deletions = DeletionWorkload::Kind::kExpired;
 }
 
 void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
@@ -546,13 +566,12 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   draw_heartbeat(random, plan.node.raft);
   draw_placement(seed, plan);
   draw_operator(seed, plan);
-  // Its model of the stream assumes that no acknowledged record is lost.
-  plan.workload.compacts = !plan.faults.beyond && plan.faults.quorum == Duration::zero() &&
-                           Random(seed, "compacts").chance(1, plan.backups ? 2 : 4);
+  draw_compaction(seed, plan);
   draw_added_shards(seed, plan);
   draw_kafka(seed, plan);
   draw_feature_level(seed, plan);
   draw_tier(seed, tier, plan);
+  draw_waiting_deletions(seed, plan);
   draw_fitness(seed, plan);
   draw_group_growth(seed, plan);
   return plan;

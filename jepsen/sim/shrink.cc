@@ -175,6 +175,8 @@ class Shrinker {
     plan.workload.erases = false;
     attempt(plan);
     plan = best_.plan;
+    if (std::exchange(plan.workload.waiting_deletions, std::nullopt)) attempt(plan);
+    plan = best_.plan;
     if (std::exchange(plan.workload.kafka, std::nullopt)) attempt(plan);
     plan = best_.plan;
     plan.workload.compacts = false;

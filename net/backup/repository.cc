@@ -515,7 +515,7 @@ Result<schema::ObjectName> BackupRepository::put_data(Bytes bytes) {
   if (bytes.size() > storage::kObjectBytesMax) {
     return fail(Errc::kTooLarge,
                 fmt::format("a group's list of bundles or its state exceeds the limit of {} MiB "
-                            "for a backup object; trim or delete streams",
+                            "for a backup object; trim streams, or delete them with --now",
                             storage::kObjectBytesMax >> 20U));
   }
   object.set_sha256(hash_of(bytes));

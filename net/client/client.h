@@ -24,6 +24,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <map>
 #include <memory>
@@ -210,6 +211,35 @@ struct StreamChanges {
   std::map<std::string, std::string> config{};
   std::optional<std::chrono::milliseconds> local_retention{};
   std::optional<bool> divert_pushes{};
+  // A lower limit that deletes records takes effect at once, and cannot be undone.
+  bool now = false;
+};
+
+// A deletion that waits, and that Client::undo_stream() can cancel (docs/streams.md).
+struct PendingChange {
+  // It takes effect at this time, or somewhat later.
+  WallTime due{};
+  // The lower limits. Neither is set if the whole stream is deleted.
+  std::optional<std::chrono::milliseconds> retention{};
+  std::optional<std::uint64_t> retention_bytes{};
+  // When they were set, the limits would have deleted about `records` of `all_records`. Unset if
+  // that is unknown.
+  std::optional<std::uint64_t> records{};
+  std::uint64_t all_records = 0;
+};
+
+struct DeletionOptions {
+  // Purge the stream at once, so that the deletion cannot be undone.
+  bool now = false;
+  // Only report what would happen.
+  bool dry_run = false;
+};
+
+// A stream that is deleted, but not purged yet. Until then, it can be described, read, trimmed,
+// erased, purged and returned under `name`, which is its former name, '~' and its ID.
+struct DeletedStream {
+  std::string name;
+  WallTime purged_at{};
 };
 
 struct StreamDescription {
@@ -285,6 +315,15 @@ struct StreamDescription {
   // As in StreamOptions. Unset: the stream is not tiered.
   std::optional<std::chrono::milliseconds> local_retention{};
   bool divert_pushes = false;
+  std::optional<PendingChange> pending{};
+};
+
+struct UndoneStream {
+  StreamDescription stream;
+  // False if only pending limits were canceled.
+  bool was_deleted = false;
+  // The stream that had taken the name, if any.
+  std::optional<DeletedStream> replaced{};
 };
 
 // A range of requested records that a tail cannot return. `reason` is kTrimmed if they no longer
@@ -491,10 +530,22 @@ class Client {
   // some of the records may be erased; the call is safe to repeat.
   virtual Result<void> erase(std::string_view stream, ShardNumber shard,
                              std::vector<RecordPosition> records) = 0;
-  // Changes the retention. It takes effect within a second. Fails with kNotFound if the stream does
-  // not exist.
+  // Changes the settings. They take effect within a second, except for a lower limit that deletes
+  // records; see StreamDescription::pending. Fails with kNotFound if the stream does not exist.
   virtual Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) = 0;
-  virtual Result<void> delete_stream(std::string_view name) = 0;
+  // Deletes a stream, whose name is then free. Returns nothing if that cannot be undone.
+  virtual Result<std::optional<DeletedStream>> request_deletion(std::string_view name,
+                                                                DeletionOptions options) = 0;
+  Result<void> delete_stream(std::string_view name) {
+    const auto deleted = request_deletion(name, {});
+    return deleted ? Result<void>() : std::unexpected(deleted.error());
+  }
+  // Like list_streams(), for the streams that are deleted but not purged yet.
+  virtual Result<std::vector<StreamDescription>> list_deleted_streams() = 0;
+  // Cancels the stream's pending limits or, if it has none, its deletion. If a new stream has taken
+  // the name, fails with kAlreadyExists, or deletes that one if `replace`. Fails with kNotFound if
+  // there is nothing to undo.
+  virtual Result<UndoneStream> undo_stream(std::string_view name, bool replace) = 0;
   // Returns the status of the node that serves the request.
   virtual Result<NodeStat> stat() = 0;
   // Returns the nodes of the cluster, in the order in which they joined.

@@ -64,12 +64,23 @@ wire::Request change_stream_request(std::string_view name, const StreamChanges& 
   wire::Request request;
   request.mutable_change_stream()->set_name(std::string(name));
   encode_settings(settings_given_by(changes), *request.mutable_change_stream());
+  request.mutable_change_stream()->set_now(changes.now);
   if (changes.local_retention) request.set_min_feature_level(kTieringLevel.value());
   if (changes.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
   return request;
 }
 
 Error unexpected_reply() { return {Errc::kProtocol, "the reply does not match the request"}; }
+
+PendingChange pending_of(const wire::PendingDeletion& message) {
+  PendingChange pending{.due = wall_time(message.due_us()), .all_records = message.all_records()};
+  if (message.has_retention_ms())
+    pending.retention = std::chrono::milliseconds(message.retention_ms());
+  if (message.has_retention_bytes())
+    pending.retention_bytes = static_cast<std::uint64_t>(message.retention_bytes());
+  if (message.has_records()) pending.records = message.records();
+  return pending;
+}
 
 StreamDescription description_of(const wire::StreamInfo& stream) {
   StreamDescription description{.id = StreamId(stream.id()),
@@ -94,6 +105,7 @@ StreamDescription description_of(const wire::StreamInfo& stream) {
   for (const wire::ConfigEntry& entry : stream.config()) {
     description.config.emplace(entry.name(), entry.value());
   }
+  if (stream.has_pending()) description.pending = pending_of(stream.pending());
   // The origin of a stream from version 1.0 is unknown, so its settings are the only evidence.
   description.divert_pushes = stream.divert_pushes();
   description.is_topic = stream.from_kafka() || !stream.config().empty();

@@ -21,6 +21,7 @@ namespace lignum::net {
 
 // Returns the error for a reply whose type does not match the request.
 [[nodiscard]] Error unexpected_reply();
+[[nodiscard]] PendingChange pending_of(const wire::PendingDeletion& message);
 [[nodiscard]] StreamDescription description_of(const wire::StreamInfo& stream);
 // Unlike the overload above, also fills in the state of each shard, such as its offsets.
 [[nodiscard]] StreamDescription description_of(const wire::DescribeStreamReply& reply);

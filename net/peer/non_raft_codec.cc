@@ -1,5 +1,7 @@
 #include "net/peer/non_raft_codec.h"
 
+#include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -123,6 +125,8 @@ class SnapshotEncoder {
     out_.mutable_eviction_request()->set_horizon_us(to_micros(body.horizon));
     out_.mutable_eviction_request()->set_epoch(body.epoch.value());
     out_.mutable_eviction_request()->set_offload_horizon_us(to_micros(body.offload_horizon));
+    out_.mutable_eviction_request()->set_deleted_horizon_us(to_micros(body.deleted_horizon));
+    out_.mutable_eviction_request()->set_disk_limit(body.disk_limit);
   }
   void operator()(const SizeReport& body) {
     CHECK(body.shards.size() <= kSizedShardsMax);
@@ -397,13 +401,16 @@ Result<bool> decode_gossip(const peer::PeerHeader& header, PeerMessage& message)
   } else if (header.has_eviction_request()) {
     const std::int64_t horizon_us = header.eviction_request().horizon_us();
     const std::int64_t offload_us = header.eviction_request().offload_horizon_us();
-    if (!is_time_in_range(horizon_us) || !is_time_in_range(offload_us))
+    const std::int64_t deleted_us = header.eviction_request().deleted_horizon_us();
+    if (!std::ranges::all_of(std::array{horizon_us, offload_us, deleted_us}, is_time_in_range))
       return broken("a time out of bounds");
     message.body = EvictionRequest{.from = from,
                                    .to = to,
                                    .horizon = wall_time(horizon_us),
                                    .epoch = Epoch(header.eviction_request().epoch()),
-                                   .offload_horizon = wall_time(offload_us)};
+                                   .offload_horizon = wall_time(offload_us),
+                                   .deleted_horizon = wall_time(deleted_us),
+                                   .disk_limit = header.eviction_request().disk_limit()};
   } else if (header.has_size_report()) {
     TRY_ASSIGN(out, size_report_of(header.size_report(), from, to));
     message.body = std::move(out);

@@ -75,6 +75,10 @@ struct EvictionRequest {
   // Records up to this append time are to be offloaded, but not evicted. A horizon of 0 asks for
   // nothing.
   WallTime offload_horizon{};
+  // Like `horizon`, for the records of deleted streams only.
+  WallTime deleted_horizon{};
+  // The limit of the sender's node, in bytes; 0 at feature level 1.
+  std::uint64_t disk_limit = 0;
 };
 
 // The address that a node had in one run of its process. The latest run takes precedence.

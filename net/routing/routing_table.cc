@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -17,6 +18,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/types.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::net {
 
@@ -34,6 +36,21 @@ Part copy_of(const std::shared_ptr<const Part>& part) {
 }
 
 }  // namespace
+
+std::string deleted_name(std::string_view name, StreamId id) {
+  return std::string(name) + "~" + std::to_string(id.value());
+}
+
+StreamId id_in_deleted_name(std::string_view name) {
+  const std::size_t mark = name.find('~');
+  if (mark == std::string_view::npos) return {};
+  const std::string_view digits = name.substr(mark + 1);
+  return StreamId(digits.starts_with('0') ? 0 : parse_integer<std::uint64_t>(digits).value_or(0));
+}
+
+std::string_view original_name(std::string_view name) {
+  return id_in_deleted_name(name) == StreamId() ? name : name.substr(0, name.find('~'));
+}
 
 std::vector<Section> StreamRoute::sections(ShardNumber shard) const {
   const auto found = moved.find(shard);
@@ -77,7 +94,11 @@ RoutingTable::RoutingTable(Epoch epoch, std::vector<GroupId> groups,
   for (const auto& [id, stream] : streams) {
     const auto route = std::make_shared<const StreamRoute>(stream);
     by_id[part_of(id)].emplace(id, route);
-    by_name[part_of(route->name)].emplace(route->name, route);
+    if (route->is_deleted()) {
+      deleted_id_sum_ += id.value();
+    } else {
+      by_name[part_of(route->name)].emplace(route->name, route);
+    }
   }
   for (std::size_t i = 0; i < kParts; ++i) {
     if (!by_id[i].empty()) by_id_[i] = std::make_shared<const ById>(std::move(by_id[i]));
@@ -112,10 +133,18 @@ RoutingTable RoutingTable::changed(Epoch epoch, std::span<const StreamId> change
 
 void RoutingTable::put(const StreamRoute& stream) {
   const auto route = std::make_shared<const StreamRoute>(stream);
+  if (const StreamRoute* const old = find(stream.id);
+      old != nullptr && (old->is_deleted() || stream.is_deleted())) {
+    forget_name(*old);
+  }
   auto& of_id = by_id_[part_of(route->id)];
   ById ids = copy_of(of_id);
   ids.insert_or_assign(route->id, route);
   of_id = std::make_shared<const ById>(std::move(ids));
+  if (stream.is_deleted()) {
+    deleted_id_sum_ += stream.id.value();
+    return;
+  }
   auto& of_name = by_name_[part_of(route->name)];
   ByName names = copy_of(of_name);
   // The key is a view of the name in the old route, so it must be replaced too.
@@ -129,15 +158,32 @@ void RoutingTable::remove(StreamId id) {
   ById ids = copy_of(of_id);
   const auto found = ids.find(id);
   if (found == ids.end()) return;
-  const Route route = found->second;
+  forget_name(*found->second);
   ids.erase(found);
   of_id = std::make_shared<const ById>(std::move(ids));
-  auto& of_name = by_name_[part_of(route->name)];
+}
+
+void RoutingTable::forget_name(const StreamRoute& stream) {
+  if (stream.is_deleted()) {
+    deleted_id_sum_ -= stream.id.value();
+    return;
+  }
+  auto& of_name = by_name_[part_of(stream.name)];
   ByName names = copy_of(of_name);
-  const auto named = names.find(route->name);
-  // A newer stream may have the same name.
-  if (named != names.end() && named->second->id == id) names.erase(named);
+  const auto named = names.find(stream.name);
+  // Another stream may have taken the name.
+  if (named != names.end() && named->second->id == stream.id) names.erase(named);
   of_name = std::make_shared<const ByName>(std::move(names));
+}
+
+const StreamRoute* RoutingTable::find_even_deleted(std::string_view name) const {
+  const StreamRoute* const stream = find(id_in_deleted_name(name));
+  return stream != nullptr && stream->name == name ? stream : find(name);
+}
+
+const StreamRoute* RoutingTable::find_live(StreamId id) const {
+  const StreamRoute* const stream = find(id);
+  return stream == nullptr || stream->is_deleted() ? nullptr : stream;
 }
 
 std::vector<const StreamRoute*> RoutingTable::streams() const {

@@ -73,8 +73,7 @@ class RoutingTable {
   RoutingTable(Epoch epoch, std::vector<GroupId> groups,
                const std::map<StreamId, StreamRoute>& streams);
   // Returns a copy of this table with the new `epoch` and some streams updated. The streams in
-  // `changed` are taken from `streams`, and removed if they are not there. The name of a stream
-  // never changes.
+  // `changed` are taken from `streams`, and removed if they are not there.
   [[nodiscard]] RoutingTable changed(Epoch epoch, std::span<const StreamId> changed,
                                      const std::map<StreamId, StreamRoute>& streams) const;
 
@@ -95,9 +94,16 @@ class RoutingTable {
   // True if `id` was not yet assigned when this table was made, so that the table cannot tell
   // whether the stream exists.
   [[nodiscard]] bool too_old_for(StreamId id) const { return id >= next_stream_; }
+  // A deleted stream no longer exists for clients. But it can return until it is purged, and only
+  // then may its shards be dropped.
   [[nodiscard]] bool is_deleted(StreamId id) const {
+    return !too_old_for(id) && find_live(id) == nullptr;
+  }
+  [[nodiscard]] bool is_purged(StreamId id) const {
     return !too_old_for(id) && find(id) == nullptr;
   }
+  // The sum of the IDs of the streams that are deleted but not purged, modulo 2^64.
+  [[nodiscard]] std::uint64_t deleted_id_sum() const { return deleted_id_sum_; }
 
   [[nodiscard]] Epoch epoch() const { return epoch_; }
   // The level that the cluster has agreed on. A node may use it only once it has stored it; see
@@ -118,7 +124,7 @@ class RoutingTable {
   [[nodiscard]] const GroupRoutes& group_routes() const;
   // The groups that store shards (all but the metadata group), in ascending order.
   [[nodiscard]] const std::vector<GroupId>& groups() const { return groups_; }
-  // All streams in ascending order of id. Valid as long as the table.
+  // All streams, including deleted ones, in ascending order of id. Valid as long as the table.
   [[nodiscard]] std::vector<const StreamRoute*> streams() const;
   [[nodiscard]] std::size_t stream_count() const;
   [[nodiscard]] bool has_streams() const { return stream_count() > 0; }
@@ -128,12 +134,17 @@ class RoutingTable {
   [[nodiscard]] std::vector<StreamId> changed_since(const RoutingTable& older) const;
   // Calls `visit` for the streams whose names are greater than `after`, in the byte order of the
   // names, until `visit` returns false. The cost depends on the number of visited streams, not on
-  // the size of the table. The empty name is less than all others.
+  // the size of the table. The empty name is less than all others. Omits deleted streams.
   void visit_after(std::string_view after,
                    const std::function<bool(const StreamRoute&)>& visit) const;
-  // Returns null if there is no such stream. Valid as long as the table.
+  // These return null if there is no such stream. Valid as long as the table. A deleted stream is
+  // found by its ID, because its records still need care, but not by its name.
   [[nodiscard]] const StreamRoute* find(std::string_view name) const;
   [[nodiscard]] const StreamRoute* find(StreamId id) const;
+  // The opposites: the first also finds a deleted stream by its deleted_name(), and the second,
+  // which is for the requests of clients, finds none.
+  [[nodiscard]] const StreamRoute* find_even_deleted(std::string_view name) const;
+  [[nodiscard]] const StreamRoute* find_live(StreamId id) const;
   // Returns the stream of `shard`, or null if the stream or the shard does not exist.
   [[nodiscard]] const StreamRoute* find(ShardKey shard) const;
   // Returns the group that takes the shard's appends, or nullopt if there is no such shard.
@@ -146,6 +157,7 @@ class RoutingTable {
   StreamId next_stream_{UINT64_MAX};
   // The lowest node ID that has not been assigned.
   NodeId next_node_{0};
+  std::uint64_t deleted_id_sum_ = 0;
   std::vector<GroupId> groups_;
   std::vector<std::string> founders_;
   std::shared_ptr<const std::vector<NodeRoute>> nodes_;
@@ -157,6 +169,7 @@ class RoutingTable {
 
   void put(const StreamRoute& stream);
   void remove(StreamId id);
+  void forget_name(const StreamRoute& stream);
 
   // Null: the part is empty.
   std::array<std::shared_ptr<const ById>, kParts> by_id_;

@@ -11,6 +11,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/routing/shard_moves.h"
@@ -33,9 +34,36 @@ struct Growth {
   friend bool operator==(const Growth&, const Growth&) = default;
 };
 
+// A deletion that waits, so that it can be undone (docs/design/0063-undo.md): that of a whole
+// stream, or that of the records beyond a lower limit.
+struct PendingDeletion {
+  // When it takes effect by the clock of the node that accepted it, and the length of the wait.
+  WallTime due{};
+  std::int64_t wait_ms = 0;
+  // The lower limits. A deleted stream has neither.
+  std::optional<std::int64_t> retention_ms{};
+  std::optional<std::int64_t> retention_bytes{};
+  // When the limits were set, they would have deleted about `records` of `all_records`. Unset if
+  // that is unknown.
+  std::optional<std::uint64_t> records{};
+  std::uint64_t all_records = 0;
+  friend bool operator==(const PendingDeletion&, const PendingDeletion&) = default;
+};
+
+// Until it is purged, a deleted stream is called NAME~ID. No other name contains '~'.
+[[nodiscard]] std::string deleted_name(std::string_view name, StreamId id);
+// Returns the ID in such a name; 0 for any other text.
+[[nodiscard]] StreamId id_in_deleted_name(std::string_view name);
+// Returns the NAME of such a name, and any other text unchanged. The result points into `name`.
+[[nodiscard]] std::string_view original_name(std::string_view name);
+[[nodiscard]] inline bool is_deleted_name(std::string_view name) {
+  return original_name(name).size() < name.size();
+}
+
 // One stream: its settings and the placement of its shards.
 struct StreamRoute {
   StreamId id;
+  // Changes only when the stream is deleted, or when that is undone.
   std::string name;
   // For each shard, indexed by shard number, the group that currently takes its appends.
   std::vector<GroupId> shards;
@@ -63,7 +91,13 @@ struct StreamRoute {
   // True if pushes may avoid a dead shard, at the risk of a duplicate, and small ones are routed by
   // their labels (docs/design/0015-content-ids.md).
   bool divert_pushes = false;
+  std::optional<PendingDeletion> pending{};
+  // Clients take the highest ID among the streams of one name for the current one. An undone
+  // deletion therefore uses up a new ID, which stands in for `id` in that comparison. Otherwise 0.
+  StreamId returned_as{};
 
+  // True if the stream is deleted, but not purged yet. `pending` is then set.
+  [[nodiscard]] bool is_deleted() const { return is_deleted_name(name); }
   // Return all sections of `shard` (oldest first), its newest section and its oldest one. A section
   // is the contiguous offset range of a shard that one group stores; each move starts a new one, so
   // a shard that has never moved has only section 0. `shard` must exist.
@@ -156,6 +190,25 @@ void encode_settings(const StreamSettings& settings, auto& message) {
   encode_config(settings.config, *message.mutable_config());
 }
 
+// Convert from and to the message PendingDeletion.
+[[nodiscard]] PendingDeletion decode_pending(const auto& message) {
+  PendingDeletion pending{.due = wall_time(message.due_us()),
+                          .wait_ms = message.wait_ms(),
+                          .all_records = message.all_records()};
+  if (message.has_retention_ms()) pending.retention_ms = message.retention_ms();
+  if (message.has_retention_bytes()) pending.retention_bytes = message.retention_bytes();
+  if (message.has_records()) pending.records = message.records();
+  return pending;
+}
+void encode_pending(const PendingDeletion& pending, auto& message) {
+  message.set_due_us(to_micros(pending.due));
+  message.set_wait_ms(pending.wait_ms);
+  message.set_all_records(pending.all_records);
+  if (pending.retention_ms) message.set_retention_ms(*pending.retention_ms);
+  if (pending.retention_bytes) message.set_retention_bytes(*pending.retention_bytes);
+  if (pending.records) message.set_records(*pending.records);
+}
+
 // Convert the settings of an existing stream, without its shards, from and to a message that
 // describes or stores it.
 void decode_current_settings(const auto& message, StreamRoute& stream) {
@@ -165,6 +218,8 @@ void decode_current_settings(const auto& message, StreamRoute& stream) {
   if (message.has_local_retention_ms()) stream.local_retention_ms = message.local_retention_ms();
   stream.divert_pushes = message.divert_pushes();
   stream.from_kafka = message.from_kafka();
+  if (message.has_pending()) stream.pending = decode_pending(message.pending());
+  stream.returned_as = StreamId(message.returned_as());
   for (const auto& entry : message.config()) stream.config.emplace(entry.name(), entry.value());
 }
 void encode_current_settings(const StreamRoute& stream, auto& message) {
@@ -174,6 +229,8 @@ void encode_current_settings(const StreamRoute& stream, auto& message) {
   if (stream.local_retention_ms) message.set_local_retention_ms(*stream.local_retention_ms);
   if (stream.divert_pushes) message.set_divert_pushes(true);
   message.set_from_kafka(stream.from_kafka);
+  if (stream.pending) encode_pending(*stream.pending, *message.mutable_pending());
+  message.set_returned_as(stream.returned_as.value());
   encode_config(stream.config, *message.mutable_config());
 }
 

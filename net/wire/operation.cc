@@ -118,6 +118,10 @@ Operation documents_operation(const wire::DocumentsRequest& documents) {
        .add = "add marker",
        .change = "change marker",
        .remove = "remove marker"},
+      {.list = "list settings",
+       .add = "change setting",
+       .change = "change setting",
+       .remove = "reset setting"},
   }};
   if (!Documents::Kind_IsValid(documents.kind())) return {.action = "connect"};
   const Actions& names = kByKind.at(static_cast<std::size_t>(documents.kind()));
@@ -142,6 +146,16 @@ Operation node_flag_operation(const wire::Request& request) {
 }
 
 // The switch has no default, so the compiler reports a request that is missing.
+Operation stream_change_operation(const wire::Request& request) {
+  if (request.has_undo_stream()) return metadata_change("undo stream", Retry::kUnlessStarted);
+  const std::string_view action = request.has_change_stream() ? "change stream" : "delete stream";
+  if (request.change_stream().dry_run() || request.delete_stream().dry_run())
+    return metadata_query(action);
+  // A second deletion could hit a new stream with the same name.
+  return metadata_change(action,
+                         request.has_change_stream() ? Retry::kIdempotent : Retry::kUnlessStarted);
+}
+
 Operation body_operation(const wire::Request& request) {
   using Body = wire::Request::BodyCase;
   const std::string_view read = is_search(request) ? "query" : "read";
@@ -164,10 +178,9 @@ Operation body_operation(const wire::Request& request) {
     case Body::kCreateStream:  // Creating an existing stream with the same settings returns it.
       return metadata_change("create stream", Retry::kIdempotent);
     case Body::kChangeStream:
-      if (request.change_stream().dry_run()) return metadata_query("change stream");
-      return metadata_change("change stream", Retry::kIdempotent);
-    case Body::kDeleteStream:  // A second attempt could delete a new stream with the same name.
-      return metadata_change("delete stream", Retry::kUnlessStarted);
+    case Body::kDeleteStream:
+    case Body::kUndoStream:
+      return stream_change_operation(request);
     case Body::kDescribeStream:
       return {.action = "describe stream"};
     case Body::kResolve:

@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/routing/stream_route.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -87,6 +88,10 @@ Result<void> check_unauthenticated(const AccessTable& users, const AccessPolicy&
 
 Result<void> check_user(const User& user, Permission permission, std::string_view name) {
   if (user.may(permission, name)) return {};
+  if (const std::string_view original = net::original_name(name); original != name) {
+    TRY(check_user(user, Permission::kManage, original));
+    return check_user(user, permission, original);
+  }
   if (permission == Permission::kToken) return nodes_only_error();
   if (permission == Permission::kAdmin || permission == Permission::kChangeUsers) {
     return fail(
@@ -198,6 +203,9 @@ bool AccessRuleIndex::allows(Permission wanted, std::string_view called) const {
 
 bool User::may(Permission permission, std::string_view called) const {
   if (permission == Permission::kNothing || permission == Permission::kLogin) return true;
+  // A deleted stream is only for those who could undo its deletion.
+  if (const std::string_view original = net::original_name(called); original != called)
+    return may(Permission::kManage, original) && may(permission, original);
   if (!rule_index.empty()) return rule_index.allows(permission, called);
   return std::ranges::any_of(rules,
                              [&](const Rule& rule) { return rule.allows(permission, called); });

@@ -227,6 +227,8 @@ std::string detail_of(const wire::UsersRequest& users) {
 std::string summary_of(const wire::Request& request) {
   if (request.users().change_case() != wire::UsersRequest::CHANGE_NOT_SET)
     return detail_of(request.users());
+  if (request.delete_stream().now() || request.change_stream().now()) return "now=true";
+  if (request.undo_stream().replace()) return "replace=true";
   if (request.has_trim())
     return fmt::format("records before offset {}", request.trim().before_offset());
   if (request.shards().has_move())
@@ -244,11 +246,18 @@ std::string object_of(const wire::AlertsRequest& alerts) {
   return alerts.action() == wire::AlertsRequest::ERASE ? std::string(kAlertsStream) : alerts.name();
 }
 
+// Returns null unless the request is about a stream that it names.
+const std::string* stream_name_in(const wire::Request& request) {
+  if (request.has_create_stream()) return &request.create_stream().name();
+  if (request.has_change_stream()) return &request.change_stream().name();
+  if (request.has_delete_stream()) return &request.delete_stream().name();
+  if (request.has_undo_stream()) return &request.undo_stream().name();
+  if (request.has_describe_stream()) return &request.describe_stream().name();
+  return nullptr;
+}
+
 std::string object_of(const wire::Request& request, const net::RoutingTable& table) {
-  if (request.has_create_stream()) return request.create_stream().name();
-  if (request.has_change_stream()) return request.change_stream().name();
-  if (request.has_delete_stream()) return request.delete_stream().name();
-  if (request.has_describe_stream()) return request.describe_stream().name();
+  if (const std::string* const name = stream_name_in(request)) return *name;
   if (request.has_join()) return request.join().address();
   if (request.has_remove_node()) return std::to_string(request.remove_node().node());
   if (request.has_drain_node()) return std::to_string(request.drain_node().node());

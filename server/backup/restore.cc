@@ -423,6 +423,8 @@ class Restore {
     }
     for (const net::StreamRoute* const stream : table->streams()) {
       if (is_selected(*stream)) ++outcome_.streams;
+      if (is_selected(*stream) && stream->is_deleted())
+        outcome_.deleted_streams.push_back(stream->name);
       for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
         const ShardKey key{.stream = stream->id, .shard = ShardNumber(number)};
         list_sections(key, stream->shards[number], bundled[stream->shards[number]]);
@@ -508,7 +510,8 @@ class Restore {
   }
 
   [[nodiscard]] bool is_selected(const net::StreamRoute& stream) const {
-    return options_.selects(stream.name) || is_internal_stream(stream.name);
+    return options_.selects(std::string(net::original_name(stream.name))) ||
+           is_internal_stream(stream.name);
   }
 
   // Fails unless the restore may continue without what `error` names.

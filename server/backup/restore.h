@@ -80,6 +80,8 @@ struct RestoreOutcome {
   std::vector<std::string> users;
   // Those that are only in the copy of the tier.
   std::uint64_t offloaded_records = 0;
+  // The streams that were deleted, but not purged yet, at the time of the backup.
+  std::vector<std::string> deleted_streams{};
 };
 
 // Fails with kAlreadyExists unless the directory is empty or holds only an interrupted restore.

@@ -315,6 +315,13 @@ void print_outcome(const RestoreRequest& request, const RestoreDeps& deps,
                          rfc3339(wall_time(backup.cutoff_us()), Zone::kLocal)));
   if (!request.streams.empty()) deps.print("the other streams are empty (--stream)\n");
   if (request.skip_offloaded) deps.print("offloaded records were left out (--skip-offloaded)\n");
+  if (!outcome.deleted_streams.empty()) {
+    deps.warn(fmt::format(
+        "of those that were restored, {0} had been deleted, such as {1}. The cluster may purge "
+        "them an hour "
+        "after its start; to keep one, run: logctl streams undo {1}",
+        counted_streams(outcome.deleted_streams.size()), outcome.deleted_streams.front()));
+  }
   if (!outcome.users.empty()) {
     deps.print(fmt::format("restored users (including any deleted since the backup): {}\n",
                            fmt::join(outcome.users, ", ")));

@@ -450,14 +450,14 @@ std::optional<MonotonicTime> Coordinator::on_timer(const Now& now) {
 namespace {
 
 std::set<StreamId> streams_to_forget(const StoredConsumers& stored,
-                                     const std::function<bool(StreamId)>& is_deleted) {
+                                     const std::function<bool(StreamId)>& is_purged) {
   std::set<StreamId> deleted;
   std::optional<StreamId> last;
   std::size_t streams = 0;
   for (const auto& [shard, committed] : stored.offsets) {
     if (std::exchange(last, shard.stream) == shard.stream) continue;
     ++streams;
-    if (is_deleted(shard.stream)) deleted.insert(shard.stream);
+    if (is_purged(shard.stream)) deleted.insert(shard.stream);
   }
   // Without offsets, the consumer group would vanish, and `logctl tail --group` would take its next
   // run for its first and skip records of a recreated stream. No listing shows the kept offsets.
@@ -481,7 +481,7 @@ bool Coordinator::cleanup() {
       idle.emplace_back(key, *idle_since);
       continue;
     }
-    const std::set<StreamId> deleted = streams_to_forget(stored, hooks_.is_deleted);
+    const std::set<StreamId> deleted = streams_to_forget(stored, hooks_.is_purged);
     if (!deleted.empty()) commands.emplace_back(key.home, encode_forget_streams(key, deleted));
   }
   for (const auto& [key, idle_since] : idle) expire(key, idle_since);

@@ -100,8 +100,8 @@ class Coordinator {
     // Proposes a command to the Raft log. EntryUse says whether the entry takes or frees disk
     // space; a full disk still accepts the latter.
     std::function<Result<LogId>(Payload, EntryUse)> propose;
-    // True if it is certain that the stream was deleted.
-    std::function<bool(StreamId)> is_deleted;
+    // True if it is certain that the stream was purged.
+    std::function<bool(StreamId)> is_purged;
     // Returns the highest append time (the leader's timestamp) of the entries that are at least
     // `age_ms` old, or nullopt if it is unknown. Age is measured by monotonic clocks, so a wrong
     // wall clock expires nothing.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -90,6 +91,11 @@ void DiskLimit::set(const Size& size) {
   is_set_ = true;
 }
 
+std::uint64_t DiskLimit::limit() const {
+  const MutexLock lock(mutex_);
+  return size_.limit;
+}
+
 storage::DiskLimitPolicy DiskLimit::report_usage(GroupId group, const Usage& usage,
                                                  std::size_t groups, MonotonicTime now) {
   const MutexLock lock(mutex_);
@@ -147,13 +153,13 @@ void DiskLimit::update_pacing(MonotonicTime now) {
 }
 
 void DiskLimit::report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now,
-                                bool offload_only) {
+                                Remedy remedy) {
   const MutexLock lock(mutex_);
   Report& report = reports_.at(group);
   report.forecast_overhead = std::min(report.usage.overhead_bytes, forecast.accounts.live);
   report.forecast = std::move(forecast);
   report.lagging = false;
-  report.offload_only = offload_only;
+  report.remedy = remedy;
   plan_ = make_plan(now);
   // If the logs themselves have filled the disk, the room returns when they shrink.
   if (plan_.stuck && used_ < highest_limit(size_)) room_taken_ = true;
@@ -165,7 +171,7 @@ void DiskLimit::report_lag(GroupId group, MonotonicTime now) {
   report.forecast_overhead = 0;
   report.forecast.emplace();
   report.lagging = true;
-  report.offload_only = false;
+  report.remedy = Remedy::kEviction;
   plan_ = make_plan(now);
 }
 
@@ -176,17 +182,10 @@ void DiskLimit::forget(GroupId group) {
   plan_ = {};
 }
 
-std::optional<WallTime> DiskLimit::horizon(GroupId group) const {
+std::optional<WallTime> DiskLimit::horizon(GroupId group, Remedy remedy) const {
   const MutexLock lock(mutex_);
   const auto found = plan_.horizons.find(group);
-  if (found == plan_.horizons.end() || plan_.offload_only) return std::nullopt;
-  return found->second;
-}
-
-std::optional<WallTime> DiskLimit::offload_horizon(GroupId group) const {
-  const MutexLock lock(mutex_);
-  const auto found = plan_.horizons.find(group);
-  if (found == plan_.horizons.end() || !plan_.offload_only) return std::nullopt;
+  if (found == plan_.horizons.end() || plan_.remedy != remedy) return std::nullopt;
   return found->second;
 }
 
@@ -197,11 +196,17 @@ std::uint64_t DiskLimit::compression_allowance() const {
   return std::min(size_.limit / 8, (usable - std::min(usable, size_.limit + exempt_)) / 2);
 }
 
+Remedy DiskLimit::earliest_remedy(MonotonicTime now) const {
+  Remedy earliest = Remedy::kEviction;
+  for (const Report& report : std::views::values(reports_)) {
+    if (now <= report.at + kSilent) earliest = std::min(earliest, report.remedy);
+  }
+  return earliest;
+}
+
 DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   Plan plan;
-  plan.offload_only = std::ranges::any_of(std::views::values(reports_), [now](const Report& each) {
-    return each.offload_only && now <= each.at + kSilent;
-  });
+  plan.remedy = earliest_remedy(now);
   bool full = false;
   std::uint64_t about_to_be_freed = ledger_->reserved_bytes();
   std::uint64_t unmeasured = 0;
@@ -224,7 +229,7 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
     if (silent) continue;
     full |= report.usage.disk_full;
     about_to_be_freed += report.usage.compressible_bytes + forecast.accounts.reclaimable;
-    if (report.offload_only == plan.offload_only) steps[group] = forecast.steps;
+    if (report.remedy == plan.remedy) steps[group] = forecast.steps;
   }
   // Bytes that may soon be gone count only as far as the file system cannot hold them. If they
   // never counted, a compaction could fail forever, or a long cleaning could let the disk fill up.
@@ -244,13 +249,18 @@ DiskLimit::Plan DiskLimit::make_plan(MonotonicTime now) const {
   plan.unfitting_bytes = temporary - std::min(temporary, room);
   std::uint64_t expected = plan.accounts.live + plan.unfitting_bytes - exempt;
   if (expected <= size_.limit) return plan;
+  if (plan.remedy != Remedy::kOffload && is_far_below(size_.limit, accepted_)) {
+    plan.blocked = true;
+    plan.accepted = accepted_;
+    return plan;
+  }
   const std::uint64_t target = size_.limit - size_.limit / 100 * kSlackPercent;
   // If the store is down, the groups must find that out together, and not one after another.
   const std::uint64_t freed =
       take_oldest_steps(steps, expected - target,
-                        /*from_every_group=*/plan.offload_only, plan.horizons);
+                        /*from_every_group=*/plan.remedy == Remedy::kOffload, plan.horizons);
   expected -= std::min(expected, freed);
-  plan.blocked = expected > size_.limit && !plan.offload_only;
+  plan.blocked = expected > size_.limit && plan.remedy == Remedy::kEviction;
   return plan;
 }
 
@@ -277,20 +287,31 @@ std::string DiskLimit::describe_eviction() const {
   if (plan_.unfitting_bytes > 0)
     copy = fmt::format(" and needs {} more for compactions and rewrites",
                        human_bytes(plan_.unfitting_bytes));
-  return fmt::format("requesting an {}: this node has {} of live data{}, above limits.disk ({})",
-                     plan_.offload_only ? "early offload" : "eviction",
+  constexpr std::array kRequests = {"an early offload", "the eviction of deleted streams",
+                                    "an eviction"};
+  return fmt::format("requesting {}: this node has {} of live data{}, above limits.disk ({})",
+                     kRequests.at(std::to_underlying(plan_.remedy)),
                      human_bytes(plan_.accounts.live), copy, human_bytes(size_.limit));
 }
 
 std::string DiskLimit::warning() const {
   if (!plan_.blocked) return excess_overdue_ ? describe_excess() : "";
+  if (plan_.accepted != 0) {
+    return fmt::format(
+        "the logs take {}, but nothing is evicted, because this node's limits.disk ({}) is far "
+        "below the {} that the cluster has had so far. Correct it, or confirm that all replicas "
+        "should lose their oldest records: logctl settings set limits.disk_min {}MiB",
+        human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.accepted),
+        size_.limit >> 20U);
+  }
   return fmt::format(
       "the logs take {}, above the limit of {} (limits.disk), and nothing more can be evicted: {} "
       "are in streams with --evict never, and {} are below their minimum age or cannot be "
       "offloaded "
       "yet. Appends continue until the disk is full; allow more with 'logctl streams set STREAM "
       "--evict after:DURATION', or extend the disk. Tiered streams need a recent backup "
-      "and a working store instead",
+      "and a working store instead, and a deleted stream that is tiered or compacted needs 'logctl "
+      "streams delete NAME~ID --now'",
       human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.protected_bytes),
       human_bytes(plan_.young_bytes));
 }
@@ -307,8 +328,7 @@ std::optional<std::pair<Severity, std::string>> DiskLimit::take_log_line(Monoton
     next = now + kWarningInterval;
     return true;
   };
-  if (!plan_.horizons.empty() &&
-      is_due(plan_.offload_only ? next_offload_line_ : next_eviction_line_))
+  if (!plan_.horizons.empty() && is_due(next_remedy_line_[plan_.remedy]))
     return std::pair(Severity::kInfo, describe_eviction());
   if (paced_backlog_ > 0 && is_due(next_pacing_line_)) {
     return std::pair(Severity::kInfo,

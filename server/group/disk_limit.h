@@ -12,6 +12,9 @@
 // The overhead is the part of the live bytes that eviction cannot free and that is no user's
 // history: the segments for new records, and the internal streams. It counts toward the limit only
 // as far as the file system has no room for it above the limit.
+//
+// An eviction deletes records from all replicas, so one node with "80MB" for "80%" could empty the
+// cluster. A node whose limit is far below the one that the cluster has accepted only offloads.
 
 #include <atomic>
 #include <cstddef>
@@ -31,6 +34,9 @@
 #include "storage/log/space_ledger.h"
 
 namespace lignum::server {
+
+// The ways to free space, in the order in which a node tries them.
+enum class Remedy : std::uint8_t { kOffload, kDeletedStreams, kEviction };
 
 // Adds up the disk usage of a node's data groups, and computes their horizons.
 //
@@ -57,6 +63,11 @@ class DiskLimit {
   // Returns the highest limit that leaves a node room to work on a file system of this size.
   [[nodiscard]] static std::uint64_t highest_for(std::uint64_t capacity);
 
+  // True if `limit` is more than a tenth below `bytes`.
+  [[nodiscard]] static bool is_far_below(std::uint64_t limit, std::uint64_t bytes) {
+    return limit < bytes - bytes / 10;
+  }
+
   struct Size {
     std::uint64_t limit = 0;
     // The size of the file system; 0 if it is unknown.
@@ -68,6 +79,9 @@ class DiskLimit {
   // Sets or changes the limit, which must not be 0. Without a call, the node has none.
   void set(const Size& size) EXCLUDES(mutex_);
   [[nodiscard]] bool is_set() const { return is_set_; }
+  // Sets the limit that the cluster has accepted, for the following forecasts. 0 accepts any.
+  void set_accepted(std::uint64_t bytes) { accepted_ = bytes; }
+  [[nodiscard]] std::uint64_t limit() const EXCLUDES(mutex_);
   // The ledger of the node's logs, which they use with or without a limit.
   [[nodiscard]] const std::shared_ptr<storage::SpaceLedger>& ledger() const { return ledger_; }
 
@@ -87,19 +101,20 @@ class DiskLimit {
                                                       std::size_t groups, MonotonicTime now)
       EXCLUDES(mutex_);
   // Records the forecast of a group that has reported its usage. It is discarded when the group
-  // next reports while the node is within its limit. `offload_only` says that its steps delete no
-  // records. As long as any group has such a forecast, no group gets a horizon().
+  // next reports while the node is within its limit. `remedy` is what its steps count on. Only the
+  // groups with the earliest remedy get a horizon().
   void report_forecast(GroupId group, storage::SpaceForecast forecast, MonotonicTime now,
-                       bool offload_only = false) EXCLUDES(mutex_);
+                       Remedy remedy = Remedy::kEviction) EXCLUDES(mutex_);
   // Takes the place of the forecast for a replica that may not know of all deletions yet. Its log
   // causes no eviction, but it causes a warning if this lasts.
   void report_lag(GroupId group, MonotonicTime now) EXCLUDES(mutex_);
   // The node has deleted its replica of the group.
   void forget(GroupId group) EXCLUDES(mutex_);
-  // Returns nullopt if the group need not evict anything.
-  [[nodiscard]] std::optional<WallTime> horizon(GroupId group) const EXCLUDES(mutex_);
-  // Like horizon(), for records that are only to be offloaded. At most one of the two is set.
-  [[nodiscard]] std::optional<WallTime> offload_horizon(GroupId group) const EXCLUDES(mutex_);
+  // Returns nullopt if the group need not free anything in this way. At most one remedy has a
+  // horizon.
+  [[nodiscard]] std::optional<WallTime> horizon(GroupId group,
+                                                Remedy remedy = Remedy::kEviction) const
+      EXCLUDES(mutex_);
 
   struct Status {
     std::uint64_t limit = 0;
@@ -121,14 +136,16 @@ class DiskLimit {
     std::uint64_t forecast_overhead = 0;
     // True if the forecast is empty because of report_lag().
     bool lagging = false;
-    bool offload_only = false;
+    Remedy remedy = Remedy::kEviction;
   };
   // What the forecasts call for.
   struct Plan {
     std::map<GroupId, WallTime> horizons;
-    bool offload_only = false;
+    Remedy remedy = Remedy::kEviction;
     // True if the node stays above its limit even after the eviction of all that is evictable.
     bool blocked = false;
+    // If the node is blocked because its limit is not accepted, the accepted one. Otherwise 0.
+    std::uint64_t accepted = 0;
     std::uint64_t protected_bytes = 0;
     std::uint64_t young_bytes = 0;
     storage::SpaceAccounts accounts{};
@@ -145,6 +162,7 @@ class DiskLimit {
   // Returns how much of `overhead` does not count toward the limit.
   [[nodiscard]] std::uint64_t exempt_part(std::uint64_t overhead) const REQUIRES(mutex_);
   void add_up_reports() REQUIRES(mutex_);
+  [[nodiscard]] Remedy earliest_remedy(MonotonicTime now) const REQUIRES(mutex_);
   // Returns an empty plan until every group that is not silent has a forecast.
   [[nodiscard]] Plan make_plan(MonotonicTime now) const REQUIRES(mutex_);
   // Returns the size up to which the backlog is no reason to pace appends.
@@ -159,6 +177,7 @@ class DiskLimit {
 
   const std::shared_ptr<storage::SpaceLedger> ledger_ = std::make_shared<storage::SpaceLedger>();
   std::atomic<bool> is_set_ = false;
+  std::atomic<std::uint64_t> accepted_ = 0;
   mutable Mutex mutex_;
   Size size_ GUARDED_BY(mutex_);
   std::map<GroupId, Report> reports_ GUARDED_BY(mutex_);
@@ -171,10 +190,9 @@ class DiskLimit {
   Plan plan_ GUARDED_BY(mutex_);
   // The backlog for which appends are paced; 0 if they are not.
   std::uint64_t paced_backlog_ GUARDED_BY(mutex_) = 0;
-  // When an early offload, pacing and an eviction may be logged next.
-  MonotonicTime next_offload_line_ GUARDED_BY(mutex_);
+  // When each remedy and pacing may be logged next.
+  std::map<Remedy, MonotonicTime> next_remedy_line_ GUARDED_BY(mutex_);
   MonotonicTime next_pacing_line_ GUARDED_BY(mutex_);
-  MonotonicTime next_eviction_line_ GUARDED_BY(mutex_);
   // Since when the bytes that are not live have exceeded the allowance, and whether that has lasted
   // kExcessDelay.
   std::optional<MonotonicTime> excess_since_ GUARDED_BY(mutex_);

@@ -40,7 +40,7 @@ namespace {
 bool is_settled(const net::RoutingTable& table, ShardKey stored) {
   const ShardKey shard = net::shard_of(stored);
   const net::StreamRoute* const stream = table.find(shard);
-  return stream == nullptr ? table.is_deleted(shard.stream)
+  return stream == nullptr ? table.is_purged(shard.stream)
                            : net::section_of(stored) <= stream->newest(shard.shard).number;
 }
 

@@ -109,6 +109,9 @@ class Router {
   // from any thread; set on the metadata group's reactor.
   [[nodiscard]] ProducerId producers_end() const { return ProducerId(producers_end_.load()); }
   void set_producers_end(ProducerId end) { producers_end_.store(end.value()); }
+  // As MetaState::accepted_disk_limit(), and with the same threads.
+  [[nodiscard]] std::uint64_t accepted_disk_limit() const { return accepted_disk_limit_.load(); }
+  void set_accepted_disk_limit(std::uint64_t bytes) { accepted_disk_limit_.store(bytes); }
 
   // The cluster's token, its shared secret (server/state/meta/cluster_map.h), as this node has it.
   // May be called from any thread.
@@ -254,6 +257,7 @@ class Router {
   std::atomic<FeatureLevel> feature_level_ = kFirstFeatureLevel;
   FeatureLevel max_feature_level_ = kMaxFeatureLevel;
   std::atomic<std::int64_t> producers_end_ = 0;
+  std::atomic<std::uint64_t> accepted_disk_limit_ = 0;
   mutable std::atomic<std::size_t> next_replica_node_ = 0;
   mutable std::atomic<MonotonicTime> next_key_note_ = MonotonicTime();
   static constexpr MonotonicTime kUnconfirmed = MonotonicTime::min();

@@ -285,6 +285,17 @@ Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
   return streams;
 }
 
+Result<std::vector<StreamDescription>> AuthorizedClient::list_deleted_streams() {
+  listing_.clear();
+  std::size_t listed = 0;
+  const auto admit = [&](const StreamDescription& stream) {
+    return admit_listed(stream, ++listed);
+  };
+  auto streams = list_admitted(admit, /*deleted=*/true);
+  watchdog_.release_slot();
+  return streams;
+}
+
 Result<std::vector<StreamDescription>> AuthorizedClient::list_streams() {
   TRY_ASSIGN(streams, visible_streams());
   std::vector<StreamDescription> readable;

@@ -63,6 +63,7 @@ class AuthorizedClient final : public net::AdminClient {
 
   // Returns the streams that the caller may read. Patterns are matched against this list.
   Result<std::vector<StreamDescription>> list_streams() override;
+  Result<std::vector<StreamDescription>> list_deleted_streams() override;
   // Returns the streams on which the caller has any permission.
   [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams();
   // Releases the memory charged for the latest list of streams. Call it after freeing that list.

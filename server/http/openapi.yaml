@@ -26,7 +26,7 @@ tags:
   - {name: Streams, description: "A stream is a named log, like a Kafka topic."}
   - {name: Consumers, description: Positions that the cluster keeps for readers.}
   - {name: Alerts, description: See docs/alerts.md.}
-  - {name: Configuration, description: "Policies, searches and ingest rules. Changes need feature level 2."}
+  - {name: Configuration, description: "Policies, searches, ingest rules and settings. Changes need feature level 2."}
   - {name: Users, description: Changes require an administrator. See docs/operating/access.md.}
   - {name: Login, description: "See docs/operating/sso.md, also for the session cookie of browsers."}
   - {name: Cluster, description: "Nodes, health and metrics."}
@@ -316,6 +316,10 @@ paths:
           in: query
           description: The number of streams to skip.
           schema: {type: integer, format: int64}
+        - name: deleted
+          in: query
+          description: Lists the deleted streams that are not purged yet instead.
+          schema: {type: boolean}
         - name: only
           in: query
           description: Unstable. Up to 256 names, separated by commas.
@@ -367,7 +371,14 @@ paths:
       tags: [Streams]
       operationId: changeStream
       summary: Change the settings of a stream
-      description: Absent members keep their values. Requires the permission `manage`.
+      description: >-
+        Absent members keep their values. A lower limit that would delete records is `pending` for
+        the undo window. Requires the permission `manage`.
+      parameters:
+        - name: now
+          in: query
+          description: Applies a lower limit at once, which cannot be undone.
+          schema: {type: boolean}
       requestBody:
         required: true
         content:
@@ -385,8 +396,59 @@ paths:
       tags: [Streams]
       operationId: deleteStream
       summary: Delete a stream and its records
+      description: The stream is purged after the undo window. Requires the permission `manage`.
+      parameters:
+        - name: now
+          in: query
+          description: Purges the stream at once, which cannot be undone.
+          schema: {type: boolean}
       responses:
-        "200": {$ref: "#/components/responses/Done"}
+        "200":
+          description: The deleted stream, or an empty object if it was purged.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/DeletedStream"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/streams/{stream}/undo:
+    parameters:
+      - $ref: "#/components/parameters/Stream"
+    get:
+      tags: [Streams]
+      operationId: previewDeletion
+      summary: Tell until when a deletion could be undone
+      description: Changes nothing. Requires the permission `manage`.
+      responses:
+        "200":
+          description: What deleting the stream now would return.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/DeletedStream"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      tags: [Streams]
+      operationId: undoStream
+      summary: Undo a deletion or a lower retention
+      description: >-
+        Cancels the pending limits of the stream, or else returns the deleted stream of that name,
+        which may be `NAME~ID`. Fails with 404 if there is nothing to undo, and with 409 if a new
+        stream has taken the name. Requires the permission `manage` and feature level 2.
+      parameters:
+        - name: replace
+          in: query
+          description: Deletes the stream that has taken the name, which can also be undone.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The stream.
+          content:
+            application/json:
+              schema:
+                type: object
+                allOf:
+                  - $ref: "#/components/schemas/Stream"
+                properties:
+                  replaced: {$ref: "#/components/schemas/DeletedStream"}
         default: {$ref: "#/components/responses/Error"}
 
   # ---------------------------------------------------------------- Consumers
@@ -980,6 +1042,56 @@ paths:
       tags: [Configuration]
       operationId: deleteOwnedSearch
       summary: Delete a user's saved search
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/settings:
+    get:
+      tags: [Configuration]
+      operationId: listSettings
+      summary: List the cluster settings
+      parameters:
+        - $ref: "#/components/parameters/After"
+      responses:
+        "200":
+          description: The settings that have been set. All others have their default.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [settings]
+                properties:
+                  settings: {type: array, items: {$ref: "#/components/schemas/Setting"}}
+                  more: {$ref: "#/components/schemas/More"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/settings/{name}:
+    parameters:
+      - $ref: "#/components/parameters/Name"
+    put:
+      tags: [Configuration]
+      operationId: putSetting
+      summary: Change a cluster setting
+      description: Requires an administrator.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Setting"}
+            example: {value: 3d}
+      responses:
+        "200":
+          description: The setting.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Setting"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      tags: [Configuration]
+      operationId: resetSetting
+      summary: Give a cluster setting its default
+      description: Fails with 404 if it was not set. Requires an administrator.
       responses:
         "200": {$ref: "#/components/responses/Done"}
         default: {$ref: "#/components/responses/Error"}
@@ -2092,6 +2204,7 @@ components:
           type: object
           additionalProperties: {type: string}
           description: Kafka's topic settings.
+        pending: {$ref: "#/components/schemas/PendingDeletion"}
         records: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: "Local, before compression."}
         appended_records: {type: integer, format: int64, description: Since the stream was created.}
@@ -2100,6 +2213,26 @@ components:
         shards: {type: array, items: {$ref: "#/components/schemas/Shard"}}
       examples:
         - {name: app, id: 1, shard_count: 4, created: "2026-12-21T10:00:00.000000Z"}
+
+    PendingDeletion:
+      description: Lower limits that can still be undone. A deleted stream has only `due`.
+      type: object
+      required: [due]
+      properties:
+        due: {type: string, format: date-time, description: When it takes effect.}
+        retention_ms: {type: integer, format: int64}
+        retention_bytes: {type: integer, format: int64}
+        records:
+          type: integer
+          format: int64
+          description: About how many records the limits would have deleted when they were set.
+        all_records: {type: integer, format: int64, description: How many the stream had then.}
+
+    DeletedStream:
+      type: object
+      properties:
+        name: {type: string, description: "Its name until it is purged, `NAME~ID`."}
+        due: {type: string, format: date-time, description: When it is purged.}
 
     StreamList:
       type: object
@@ -2377,8 +2510,8 @@ components:
 
     Document:
       description: >-
-        The members that policies, searches, ingest rules and markers share. An object is limited to
-        4 KiB. Responses omit optional members that are empty or false.
+        The members that policies, searches, ingest rules, markers and settings share. An object is
+        limited to 4 KiB. Responses omit optional members that are empty or false.
       type: object
       properties:
         name: {type: string, description: Required in a POST.}
@@ -2399,6 +2532,15 @@ components:
       allOf:
         - $ref: "#/components/schemas/Document"
         - $ref: "#/components/schemas/StreamSettings"
+
+    Setting:
+      description: "`streams.undo_window` or `limits.disk_min` (docs/operating/configuration.md)."
+      type: object
+      allOf:
+        - $ref: "#/components/schemas/Document"
+      required: [value]
+      properties:
+        value: {type: string, description: "Text with a unit, such as `3d` or `20GiB`."}
 
     IngestRule:
       description: See docs/ingest-rules.md.

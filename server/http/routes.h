@@ -50,6 +50,10 @@ using HandlerResult = Result<std::optional<Reply>>;
 [[nodiscard]] HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange);
 // DELETE /v1/streams/NAME
 [[nodiscard]] HandlerResult delete_stream(const HandlerContext& backend, Exchange& exchange);
+// GET /v1/streams/NAME/undo
+[[nodiscard]] HandlerResult preview_deletion(const HandlerContext& backend, Exchange& exchange);
+// POST /v1/streams/NAME/undo
+[[nodiscard]] HandlerResult undo_stream(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/consumers
 [[nodiscard]] HandlerResult list_consumer_groups(const HandlerContext& backend, Exchange& exchange);
 // GET /v1/consumers/NAME

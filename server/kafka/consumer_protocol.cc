@@ -283,7 +283,7 @@ DescribedAssignment described_shards(const ShardNames& names, const net::Routing
   std::ranges::sort(shards);
   DescribedAssignment assignment;
   for (const auto& [id, shard] : shards) {
-    const net::StreamRoute* const stream = table.find(StreamId(id));
+    const net::StreamRoute* const stream = table.find_live(StreamId(id));
     if (stream == nullptr || !visible(stream->name)) continue;
     if (assignment.topics.empty() || assignment.topics.back().name != stream->name) {
       assignment.topics.push_back({.id = topic_id_of(stream->id), .name = stream->name});

@@ -177,7 +177,7 @@ void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
   const StreamFilter visible =
       visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
   for (const auto& [shard, committed] : offsets) {
-    const net::StreamRoute* const stream = exchange.table().find(shard.stream);
+    const net::StreamRoute* const stream = exchange.table().find_live(shard.stream);
     if (stream == nullptr || !visible(stream->name)) continue;
     if (response.topics.empty() || response.topics.back().name != stream->name) {
       response.topics.push_back({.name = stream->name});

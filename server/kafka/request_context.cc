@@ -222,7 +222,7 @@ Checked<const net::StreamRoute*> Exchange::find_stream(const std::string& name) 
 
 Checked<std::string> Exchange::topic_name(Uuid id) const {
   const std::optional<StreamId> stream_id = stream_id_of(id);
-  const net::StreamRoute* const stream = stream_id ? table_->find(*stream_id) : nullptr;
+  const net::StreamRoute* const stream = stream_id ? table_->find_live(*stream_id) : nullptr;
   if (stream != nullptr &&
       check_requirement(router(), broker().node.access, link_->caller,
                         {.permission = Permission::kAnyPermission, .name = stream->name})) {

@@ -102,8 +102,8 @@ class TopicPatternJob {
     std::size_t visited = 0;
     for (const net::StreamRoute* const stream : query_.table->streams()) {
       if (visited++ % kNamesPerCheck == 0) TRY(check_progress(cpu_deadline));
-      if (!is_internal_stream(stream->name) && query_.readable(stream->name) &&
-          RE2::FullMatch(stream->name, pattern)) {
+      if (!stream->is_deleted() && !is_internal_stream(stream->name) &&
+          query_.readable(stream->name) && RE2::FullMatch(stream->name, pattern)) {
         streams.push_back(stream->id);
       }
     }

@@ -82,8 +82,10 @@ Error DiskSpaceGuard::error() const {
         is_shortage(*error) ? error->code() : Errc::kUnavailable,
         fmt::format("group {}: the next segment cannot be prepared: {}", group_.value(), reason)};
   }
-  return {Errc::kNoSpace,
-          fmt::format("the disk is full: {}; trim or delete streams, or free disk space", reason)};
+  return {
+      Errc::kNoSpace,
+      fmt::format("the disk is full: {}; trim streams, delete them with --now, or free disk space",
+                  reason)};
 }
 
 std::optional<std::uint64_t> DiskSpaceGuard::space_left() const {

@@ -68,8 +68,8 @@ std::optional<Error> FollowerSpace::refusal(std::size_t bytes) const {
   const auto nodes = blocking_nodes(bytes + 2 * core_.load().uncommitted_bytes);
   if (nodes.empty()) return std::nullopt;
   return Error(Errc::kNoSpace,
-               fmt::format("{}, so no quorum of group {} can store more; trim or delete streams, "
-                           "or free disk space",
+               fmt::format("{}, so no quorum of group {} can store more; trim streams, delete "
+                           "them with --now, or free disk space",
                            full_nodes_text(nodes), group_.value()));
 }
 

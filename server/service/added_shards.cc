@@ -36,7 +36,7 @@ class GrowthWaiter : public std::enable_shared_from_this<GrowthWaiter> {
 
   void wait(MetaGroup& meta) {
     const auto table = router_.table();
-    const net::StreamRoute* const stream = table->find(id_);
+    const net::StreamRoute* const stream = table->find_live(id_);
     if (stream == nullptr) {
       return respond_(
           failure(Error(Errc::kNotFound, fmt::format("stream '{}' was deleted meanwhile", name_))));
@@ -104,7 +104,7 @@ void refuse_unknown_shard(const Router& router, ShardKey shard, const Error& err
   auto refuse_now = [&router, shard, error,
                      respond = std::move(respond)](const Result<void>& current) mutable {
     const auto table = router.table();
-    const net::StreamRoute* const stream = table->find(shard.stream);
+    const net::StreamRoute* const stream = table->find_live(shard.stream);
     if (current && (stream == nullptr || shard.shard.value() >= stream->target_shards())) {
       return respond(failure(error));
     }

@@ -164,7 +164,7 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
   const wire::AppendRequest& wanted = call.request.append();
   const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
   const auto table = router.table();
-  const auto stream = find_stream(router, *table, shard);
+  const auto stream = find_stream(router, *table, shard, /*include_deleted=*/false);
   if (!stream)
     return refuse_unknown_shard(router, shard, stream.error(), call.deadline, std::move(respond));
   const net::Section section =

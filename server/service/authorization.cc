@@ -40,9 +40,12 @@ namespace {
 // Timeout for a confirmation from the metadata group.
 constexpr Duration kConfirm = 2 * kSecond;
 
-Result<Requirement> stream_requirement(Permission permission, std::uint64_t id,
+Result<Requirement> stream_requirement(Permission permission, const wire::Request& request,
                                        const net::RoutingTable& table) {
-  const net::StreamRoute* const stream = table.find(StreamId(id));
+  const std::uint64_t id = net::shard_named_by(request).stream.value();
+  const bool include_deleted = request.include_deleted() && !request.has_append();
+  const net::StreamRoute* const stream =
+      include_deleted ? table.find(StreamId(id)) : table.find_live(StreamId(id));
   if (stream == nullptr) return fail(Errc::kNotFound, fmt::format("stream {} does not exist", id));
   return Requirement{.permission = permission, .name = stream->name, .id = stream->id};
 }
@@ -273,21 +276,22 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
       return Requirement{.permission = Permission::kAnyPermission,
                          .name = request.describe_stream().name()};
     case Body::kOffsets:
-      return stream_requirement(Permission::kAnyPermission, request.offsets().stream(), table);
+      return stream_requirement(Permission::kAnyPermission, request, table);
     case Body::kRead:
-      return stream_requirement(Permission::kRead, request.read().stream(), table);
+      return stream_requirement(Permission::kRead, request, table);
     case Body::kAppend:
-      return stream_requirement(Permission::kWrite, request.append().stream(), table);
+      return stream_requirement(Permission::kWrite, request, table);
     case Body::kCreateStream:
       return create_requirement(request.create_stream());
     case Body::kChangeStream:
       return Requirement{.permission = Permission::kManage, .name = request.change_stream().name()};
     case Body::kDeleteStream:
       return Requirement{.permission = Permission::kManage, .name = request.delete_stream().name()};
+    case Body::kUndoStream:
+      return Requirement{.permission = Permission::kManage, .name = request.undo_stream().name()};
     case Body::kTrim:
-      return stream_requirement(Permission::kManage, request.trim().stream(), table);
     case Body::kErase:
-      return stream_requirement(Permission::kManage, request.erase().stream(), table);
+      return stream_requirement(Permission::kManage, request, table);
     case Body::kRemoveNode:
     case Body::kDrainNode:
     case Body::kCordonNode:

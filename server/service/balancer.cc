@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "net/client/admin/admin_types.h"
+#include "net/proto/commands.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
@@ -27,12 +28,15 @@
 #include "server/group/meta/meta_group.h"
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
+#include "server/group/router.h"
 #include "server/replica/node_fitness.h"
 #include "server/service/dispatch.h"
 #include "server/service/load_measurement.h"
+#include "server/state/meta/meta_state.h"
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/shard_balance.h"
+#include "storage/format/feature_level.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -48,6 +52,16 @@ void propose_move(MetaGroup& meta, const net::StreamRoute& stream, ShardNumber s
   // If it fails, the next tick decides again.
   meta.change_moves(encode_plan_move(stream, shard, to, reason), now.monotonic + kPropose,
                     [](const std::expected<Done, Refusal>& /*outcome*/) {});
+}
+
+void accept_disk_limit(const ClusterLoad& load, const Router& router, MetaGroup& meta) {
+  const auto limit = load.disk_limit_to_accept(router.accepted_disk_limit());
+  if (!limit || router.feature_level() < kAcceptedLimitLevel) return;
+  schema::MetaCommand command;
+  command.set_accept_disk_limit(*limit);
+  // If it fails, the next measurement decides again.
+  meta.execute(payload_of(command), router.now().monotonic + kPropose,
+               [](const std::expected<Done, Refusal>& /*outcome*/) {});
 }
 
 double fill_of(const wire::NodeLoad& node) {
@@ -167,6 +181,7 @@ bool Balancer::expire_plans(const net::RoutingTable& table, const Now& now, Meta
 
 void Balancer::note(ClusterLoad load, const ServiceContext& context, MetaGroup& meta) {
   meta.allocator().set_disks(disks_of(load, meta.moves().balance_on() && load.missing.empty()));
+  accept_disk_limit(load, context.router, meta);
   // An unfit leader throttles its groups, which would then look idle and receive more shards. This
   // comes after the disks are reported, because replicas must still leave a full one.
   for (const auto& [group, leader] : load.leaders()) {

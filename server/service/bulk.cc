@@ -68,8 +68,12 @@ constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
 // A checksum of the caller's rules. It is the same on all nodes that know the same rules.
 std::uint32_t access_version(const ServiceContext& context, const Caller& caller) {
   const auto users = context.router.users();
-  if (check_access(*users, context.access, caller, Permission::kAdmin, {})) return 0;
-  std::string text = "rules";
+  const bool is_admin =
+      check_access(*users, context.access, caller, Permission::kAdmin, {}).has_value();
+  // A deletion ends the access to a stream, but leaves no trace in its groups.
+  const std::uint64_t deleted = context.router.table()->deleted_id_sum();
+  if (is_admin && deleted == 0) return 0;
+  std::string text = deleted == 0 ? "rules" : std::to_string(deleted);
   if (const User* const user = acting_user(*users, caller)) {
     for (const Rule& rule : user->rules) {
       text += fmt::format("\n{} {}", permission_name(rule.permission), rule.names);
@@ -144,6 +148,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
     const net::StreamRoute* const stream = table_->find(key);
     if (stream == nullptr || !allowed_(stream->name)) return std::nullopt;
+    if (stream->is_deleted() && !call_.request.include_deleted()) return std::nullopt;
     const net::Section newest = context_.router.newest_section(*stream, key.shard);
     if (newest.group.value() != request_.group()) {
       result.set_group(newest.group.value());

@@ -2,12 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
@@ -89,8 +91,11 @@ static_assert(kCore.uncommitted_bytes_max <= kMessage.message_bytes_max);
 static_assert(kMessage.message_bytes_max <= storage::kSegmentBytesMax);
 
 Result<const net::StreamRoute*> find_stream(const Router& router, const net::RoutingTable& table,
-                                            ShardKey shard) {
-  if (const net::StreamRoute* const stream = table.find(shard)) return stream;
+                                            ShardKey shard, bool include_deleted) {
+  if (const net::StreamRoute* const stream = table.find(shard)) {
+    if (include_deleted || !stream->is_deleted()) return stream;
+    return fail(Errc::kNotFound, fmt::format("no stream has the id {}", shard.stream.value()));
+  }
   if (table.too_old_for(shard.stream) && !router.alone()) {
     return fail(Errc::kUnavailable, fmt::format("stream {} is not known on this node yet; retry",
                                                 shard.stream.value()));
@@ -148,6 +153,17 @@ bool StreamsPage::add_after(const net::RoutingTable& table, std::string_view aft
     return !full;
   });
   return full;
+}
+
+bool StreamsPage::add_deleted_after(const net::RoutingTable& table, std::string_view after,
+                                    const StreamFilter& visible) {
+  if (table.deleted_id_sum() == 0) return false;
+  std::vector<const net::StreamRoute*> streams = table.streams();
+  std::erase_if(streams, [&](const net::StreamRoute* stream) {
+    return !stream->is_deleted() || stream->name <= after || !visible(stream->name);
+  });
+  std::ranges::sort(streams, {}, &net::StreamRoute::name);
+  return !std::ranges::all_of(streams, [this](const auto* stream) { return add(*stream); });
 }
 
 }  // namespace lignum::server

@@ -91,10 +91,11 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 [[nodiscard]] std::string chain_bytes(const Hash128& chain);
 
 // Returns the stream of a shard, valid as long as `table`. Fails with kNotFound if the cluster
-// metadata does not contain the stream or shard.
+// metadata does not contain the stream or shard, or if the stream is deleted, unless
+// `include_deleted`.
 [[nodiscard]] Result<const net::StreamRoute*> find_stream(const Router& router,
                                                           const net::RoutingTable& table,
-                                                          ShardKey shard);
+                                                          ShardKey shard, bool include_deleted);
 
 // Checks that a producer id was allocated or is a content id (one that a client derives from a
 // batch's records, to deduplicate repeated requests). Fails with kUnknownProducer if not, or with
@@ -122,6 +123,9 @@ class StreamsPage {
   // if there are more. Omits the internal streams.
   [[nodiscard]] bool add_after(const net::RoutingTable& table, std::string_view after,
                                const StreamFilter& visible);
+  // The same for the deleted streams. The cost depends on the size of the table.
+  [[nodiscard]] bool add_deleted_after(const net::RoutingTable& table, std::string_view after,
+                                       const StreamFilter& visible);
 
  private:
   Streams& streams_;

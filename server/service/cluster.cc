@@ -71,7 +71,7 @@ namespace {
 
 // `left` is the number of requested names that were cut from `request`.
 ServiceReply resolved(const Router& router, const StreamFilter& visible,
-                      const wire::ResolveRequest& request, int left) {
+                      const wire::ResolveRequest& request, int left, bool include_deleted) {
   const auto table = router.table();
   ServiceReply result;
   wire::ResolveReply& reply = *result.response.mutable_resolve();
@@ -81,7 +81,9 @@ ServiceReply resolved(const Router& router, const StreamFilter& visible,
   reply.set_names_left(static_cast<std::uint32_t>(left));
   const int count = request.names_size();
   for (int i = 0; i < count; ++i) {
-    const net::StreamRoute* stream = table->find(request.names(i));
+    const std::string& name = request.names(i);
+    const net::StreamRoute* const stream =
+        include_deleted ? table->find_even_deleted(name) : table->find(name);
     if (stream == nullptr || !visible(stream->name) || page.add(*stream)) continue;
     reply.set_names_left(static_cast<std::uint32_t>(count - i + left));
     break;
@@ -114,13 +116,16 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
   const bool all = std::ranges::all_of(
       request.names(), [&](const std::string& name) { return table->find(name) != nullptr; });
   if (all && !confirms) {
-    return respond(resolved(router, visible_streams(router, access, call.caller), request, left));
+    return respond(
+        resolved(router, visible_streams(router, access, call.caller), request, left, false));
   }
   // Only up-to-date metadata may report that a stream does not exist.
   auto resolve = [&router, access, caller = call.caller, request = std::move(request), left,
+                  include_deleted = call.request.include_deleted(),
                   respond = std::move(respond)](const Result<void>& current) mutable {
     if (!current) return respond(failure(current.error()));
-    respond(resolved(router, visible_streams(router, access, caller), request, left));
+    respond(
+        resolved(router, visible_streams(router, access, caller), request, left, include_deleted));
   };
   router.on_meta([deadline = call.deadline, account = call.account.name,
                   resolve = std::move(resolve)](MetaGroup& meta) mutable {

@@ -174,7 +174,7 @@ void add_shards(const ConsumerGroupView& view, std::map<ShardKey, wire::Consumed
                 wire::ConsumerGroupInfo& info) {
   // Shards without an offset are listed too, or their records would be missing from the lag.
   for (const StreamId id : consumed_streams(view)) {
-    const net::StreamRoute* const stream = table.find(id);
+    const net::StreamRoute* const stream = table.find_live(id);
     if (stream == nullptr || !visible(stream->name)) continue;
     for (std::uint32_t number = 0; number < stream->shards.size(); ++number) {
       wire::ConsumedShard& shard = *info.add_shards();

@@ -52,6 +52,10 @@ Result<void> check_formed(const Router& router, const wire::Request& request) {
   return std::unexpected(forming_error(router.table()->founders()));
 }
 
+ServiceReply unsupported_request() {
+  return failure(Error(Errc::kUnsupported, "this server does not support the request"));
+}
+
 void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
   if (context.serve_alerts) return context.serve_alerts(std::move(call), std::move(respond));
   respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
@@ -59,7 +63,7 @@ void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
 
 void serve_audit(const ServiceContext& context, const Call& call, Respond respond) {
   if (context.audit) return context.audit->serve(call, std::move(respond));
-  respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+  respond(unsupported_request());
 }
 
 Respond with_search_stats(const ServiceContext& context, const Call& call, Respond respond) {
@@ -109,7 +113,8 @@ void call_handler(const ServiceContext& context, const Router& router, Call&& ca
     case Body::kChangeStream:
       return serve_change_stream(router, call, std::move(respond));
     case Body::kDeleteStream:
-      return serve_delete_stream(router, call, std::move(respond));
+    case Body::kUndoStream:
+      return serve_deletion(router, call, std::move(respond));
     case Body::kStat:
       return serve_stat(context, call, std::move(respond));
     case Body::kSetLogLevel:
@@ -148,9 +153,8 @@ void call_handler(const ServiceContext& context, const Router& router, Call&& ca
     case Body::kPing:
     case Body::kCancel:
     case Body::BODY_NOT_SET:
-      break;
+      return respond(unsupported_request());
   }
-  respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
 }
 
 void call_service(const ServiceContext& context, Call&& call, Respond respond) {

@@ -30,6 +30,7 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/document_table.h"
 #include "server/state/meta/stream_config.h"
+#include "storage/text/cluster_settings.h"
 #include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -194,6 +195,17 @@ Result<void> read_policy(const json::object& members, schema::ChangeStream& out)
   return check_shard_count(settings.shards.value_or(1));
 }
 
+Result<void> read_setting(json::object members, Document& out) {
+  TRY_ASSIGN(setting, find_cluster_setting(out.name()));
+  const json::value value = members["value"];
+  if (members.size() > 1) return invalid_document("a setting has only name and value");
+  if (!value.is_string()) return invalid_document("value: expected a string with a unit");
+  out.set_value(std::string(value.get_string()));
+  const Result<void> checked = setting->check(out.value());
+  if (checked) return {};
+  return invalid_document(fmt::format("{}: {}", out.name(), checked.error().message()));
+}
+
 Result<void> check_marker_id(std::string_view id) {
   const MarkedObject object = MarkedObject::of(id);
   if (std::ranges::count(kMarkedLists, object.list) > 0) return check_name("marked", object.id);
@@ -224,6 +236,7 @@ std::string audited_members(const Document& document) {
        describe_settings(net::settings_of(document.settings()), nullptr)) {
     items.push_back(fmt::format("{}={}", each.name, each.value));
   }
+  if (!document.value().empty()) items.push_back("value=" + document.value());
   if (!document.apply_set().empty()) items.push_back("set=" + document.apply_set());
   if (!document.owner().empty()) items.push_back("owner=" + document.owner());
   if (document.drop()) items.emplace_back("drop=true");
@@ -250,6 +263,8 @@ Result<Document> parse_document_id(Document::Kind kind, std::string_view id) {
     TRY(check_prefix_pattern(id));
   } else if (kind == Document::MARKER) {
     TRY(check_marker_id(id));
+  } else if (kind == Document::SETTING) {
+    TRY(find_cluster_setting(id));
   } else {
     TRY(check_new_name(kind == Document::SEARCH ? "search" : "rule", id));
   }
@@ -279,6 +294,8 @@ Result<Document> read_document(Document document, std::string_view text, WallTim
   for (const std::string_view member : kReadOnlyMembers) members.erase(member);
   if (document.kind() == Document::POLICY) {
     TRY(read_policy(members, *document.mutable_settings()));
+  } else if (document.kind() == Document::SETTING) {
+    TRY(read_setting(std::move(members), document));
   } else if (document.kind() != Document::MARKER) {
     TRY(read_query_document(members, now, document));
   } else if (!members.empty()) {
@@ -302,6 +319,7 @@ std::string document_json(const Document& document, const DocumentSet& all, bool
   add_names("streams", document.streams());
   if (!document.streams().empty()) out["query"] = document.query();
   if (document.drop()) out["drop"] = true;
+  add_text("value", document.value());
   add_text("since", document.since());
   add_text("until", document.until());
   add_text("by", document.by());

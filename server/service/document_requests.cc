@@ -111,7 +111,7 @@ class DocumentRequest {
   }
 
   [[nodiscard]] bool may_view(const Document& document) const {
-    if (principal_.is_admin()) return true;
+    if (principal_.is_admin() || kind_ == Document::SETTING) return true;
     if (kind_ == Document::MARKER) return check_may_change(document.name()).has_value();
     if (kind_ == Document::SEARCH) {
       return principal_.may_view({.owner = document.owner(),

@@ -66,8 +66,8 @@ Result<DocumentDecision> decide_documents(const ServiceContext& context, const C
   const wire::DocumentsRequest& request = call.request.documents();
   if (request.action() != wire::DocumentsRequest::LIST &&
       request.action() != wire::DocumentsRequest::GET) {
-    TRY(router.require_feature_level(kDocumentsLevel,
-                                     "storing policies, searches, ingest rules and sets"));
+    TRY(router.require_feature_level(
+        kDocumentsLevel, "storing policies, searches, ingest rules, sets and settings"));
   }
   const std::string account = search_account(context, call);
   // An agent cannot send records without the rules of its stream, and listing those is cheap.
@@ -111,9 +111,10 @@ void commit_document(const ServiceContext& context, const Call& call,
   *command.mutable_documents() = change;
   const schema::Document::Kind kind = change.document().kind();
   // A drop rule is the remedy for a flood that has filled the disk, and only administrators can
-  // store one. Other users must not take the space that is reserved for deleting a stream.
-  const EntryUse use =
-      kind == schema::Document::INGEST_RULE ? EntryUse::kFreesSpace : EntryUse::kTakesSpace;
+  // store one. The same holds for a setting. Other users must not take the space that is reserved
+  // for deleting a stream.
+  const bool is_remedy = kind == schema::Document::INGEST_RULE || kind == schema::Document::SETTING;
+  const EntryUse use = is_remedy ? EntryUse::kFreesSpace : EntryUse::kTakesSpace;
   Reply<Done> done = [&router, kind, id = document_id(change.document()),
                       respond =
                           std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {

@@ -23,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
+#include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/service/group_growth.h"
@@ -133,6 +134,8 @@ void measure_node(const ServiceContext& context, const net::Account& account,
   const auto [used, all] = context.info.disk_use();
   load.set_disk_used_bytes(used);
   load.set_disk_bytes(all);
+  const DiskLimit* const limit = context.info.disk_limit;
+  load.set_disk_limit_bytes(limit != nullptr && limit->is_set() ? limit->limit() : all / 5 * 4);
   const GrowthPolicy policy = context.info.growth_policy();
   load.set_replicas_wanted(policy.replicas);
   load.set_groups_fixed(policy.fixed);
@@ -199,6 +202,28 @@ std::map<ShardKey, wire::AppendRate> ClusterLoad::shards() const {
     }
   }
   return rates;
+}
+
+std::optional<std::uint64_t> ClusterLoad::disk_limit_to_accept(std::uint64_t accepted) const {
+  if (nodes.empty() || !missing.empty()) return std::nullopt;
+  std::vector<std::uint64_t> limits;
+  std::uint64_t fullest = 0;
+  for (const wire::NodeLoad& node : nodes) {
+    std::uint64_t bytes = 0;
+    for (const wire::ReplicaLoad& replica : node.replicas()) bytes += replica.disk_bytes();
+    limits.push_back(node.disk_limit_bytes());
+    fullest = std::max(fullest, bytes);
+  }
+  std::ranges::sort(limits);
+  const std::uint64_t lowest = limits.front();
+  const std::uint64_t of_majority = limits[limits.size() / 2];
+  if (lowest == 0) return std::nullopt;
+  // A node that has just joined is empty, so a limit is compared with what the fullest one holds.
+  if (accepted == 0) return DiskLimit::is_far_below(lowest, fullest) ? of_majority : lowest;
+  if (DiskLimit::is_far_below(accepted, lowest)) return lowest;
+  const bool falls = DiskLimit::is_far_below(of_majority, accepted) &&
+                     !DiskLimit::is_far_below(of_majority, fullest);
+  return falls ? std::optional(of_majority) : std::nullopt;
 }
 
 std::map<GroupId, NodeId> ClusterLoad::leaders() const {

@@ -4,6 +4,7 @@
 // for the Balancer and for operators who list the busiest shards. The functions are thread-safe,
 // and callbacks may run on any thread.
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
@@ -33,6 +34,9 @@ struct ClusterLoad {
   [[nodiscard]] std::map<ShardKey, wire::AppendRate> shards() const;
   // Returns the node that leads each Raft group, according to the replies.
   [[nodiscard]] std::map<GroupId, NodeId> leaders() const;
+  // Returns the disk limit that should replace the `accepted` one, if any. It rises with the lowest
+  // limit of all nodes. It falls only with that of a majority, and only if every node's logs fit.
+  [[nodiscard]] std::optional<std::uint64_t> disk_limit_to_accept(std::uint64_t accepted) const;
 };
 
 // Queries all nodes, and waits at most two seconds. `stream` names the stream to report; if it is

@@ -85,7 +85,8 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
 // are not 1 to kEraseRangesMax ranges.
 [[nodiscard]] Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted);
 void serve_change_stream(const Router& router, const Call& call, Respond respond);
-void serve_delete_stream(const Router& router, const Call& call, Respond respond);
+// Deletes a stream, or undoes a deletion.
+void serve_deletion(const Router& router, const Call& call, Respond respond);
 
 // Returns the host:port at which clients reach a node. Empty if it is unknown.
 using AddressOf = std::function<std::optional<std::string>(NodeId)>;

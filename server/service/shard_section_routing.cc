@@ -450,7 +450,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
   }
   const ShardKey shard = net::shard_named_by(request);
   const auto table = router.table();
-  const auto stream = find_stream(router, *table, shard);
+  const auto stream = find_stream(router, *table, shard, request.include_deleted());
   if (!stream)
     return refuse_unknown_shard(router, shard, stream.error(), deadline, std::move(respond));
   const net::Section newest = router.newest_section(**stream, shard.shard);

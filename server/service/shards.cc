@@ -82,7 +82,8 @@ ServiceReply list_shards(const net::RoutingTable& table, const ClusterLoad& load
   std::size_t bytes = 0;
   for (const auto& [key, rate] : rows) {
     const net::StreamRoute* const stream = table.find(key);
-    if (stream == nullptr || (named != nullptr && stream != named) || !visible(stream->name))
+    if (stream == nullptr || stream->is_deleted() || (named != nullptr && stream != named) ||
+        !visible(stream->name))
       continue;
     reply.set_more(bytes >= kListBytesMax);
     if (reply.more()) break;

@@ -27,6 +27,7 @@
 #include "server/base/stream_validation.h"
 #include "server/group/data/data_group.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/meta/stream_deleter.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_usage.h"
@@ -34,8 +35,10 @@
 #include "server/service/added_shards.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
+#include "server/service/pending_limits.h"
 #include "server/service/request_handlers.h"
 #include "server/service/shard_section_routing.h"
+#include "server/state/meta/meta_state.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "storage/format/offset_set.h"
@@ -142,13 +145,16 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   }
   const MonotonicTime now = router.now().monotonic;
   const MonotonicTime by = now + std::min(kCatchUp, (call.deadline - now) / 2);
-  auto list = [&router, &access, after = call.request.list_streams().after(), caller = call.caller,
+  auto list = [&router, &access, wanted = call.request.list_streams(), caller = call.caller,
                respond = std::move(respond)](const Result<void>& current) mutable {
     ServiceReply result;
     wire::ListStreamsReply& reply = *result.response.mutable_list_streams();
     reply.set_unconfirmed(!current);
     StreamsPage page(*reply.mutable_streams());
-    reply.set_more(page.add_after(*router.table(), after, visible_streams(router, access, caller)));
+    const StreamFilter visible = visible_streams(router, access, caller);
+    const auto table = router.table();
+    reply.set_more(wanted.deleted() ? page.add_deleted_after(*table, wanted.after(), visible)
+                                    : page.add_after(*table, wanted.after(), visible));
     const StreamFilter readable = visible_streams(router, access, caller, Permission::kRead);
     for (wire::StreamInfo& stream : *reply.mutable_streams())
       stream.set_unreadable(!readable(stream.name()));
@@ -170,6 +176,7 @@ void add_older(const Router& router, ShardKey shard,
   // Short, because writers describe their stream, too.
   constexpr Duration kTimeout = 400 * kMillisecond;
   Call call{.request = {}, .payload = {}, .deadline = router.now().monotonic + kTimeout};
+  call.request.set_include_deleted(true);
   wire::OffsetsRequest& wanted = *call.request.mutable_offsets();
   wanted.set_stream(shard.stream.value());
   wanted.set_shard(shard.shard.value());
@@ -268,7 +275,7 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
                     const std::string& account, Respond respond) {
   const std::string& name = request.name();
   const auto table = router.table();
-  const net::StreamRoute* stream = table->find(name);
+  const net::StreamRoute* stream = table->find_even_deleted(name);
   if (stream == nullptr) {
     return respond(
         failure(Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name))));
@@ -307,11 +314,11 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
 
 void serve_describe_stream(const Router& router, const Call& call, Respond respond) {
   const wire::DescribeStreamRequest& request = call.request.describe_stream();
-  if (const auto valid = check_stream_name(request.name()); !valid) {
+  if (const auto valid = check_stream_name(net::original_name(request.name())); !valid) {
     return respond(failure(valid.error()));
   }
   const auto table = router.table();
-  if (const net::StreamRoute* const stream = table->find(request.name())) {
+  if (const net::StreamRoute* const stream = table->find_even_deleted(request.name())) {
     // The reply, and the work for each shard. The grant of any request covers a few of them.
     constexpr std::size_t kShardBytes = 512;
     constexpr std::size_t kPrepaidShards = 16;
@@ -404,13 +411,12 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
 
 namespace {
 
-void propose_stream_change(const Router& router, const Call& call, Respond respond) {
-  const wire::ChangeStreamRequest& wanted = call.request.change_stream();
-  const auto valid = check_stream_name(wanted.name());
-  if (!valid) return respond(failure(valid.error()));
-  router.on_meta(call.audit, [&router, name = wanted.name(), settings = net::settings_of(wanted),
-                              deadline = call.deadline,
+void propose_planned_change(const Router& router, const Call& call, PlannedChange change,
+                            Respond respond) {
+  router.on_meta(call.audit, [&router, name = call.request.change_stream().name(),
+                              change = std::move(change), deadline = call.deadline,
                               respond = std::move(respond)](MetaGroup& meta) mutable {
+    const net::StreamSettings& settings = change.settings;
     meta.change_stream(
         name, settings, deadline,
         [&router, &meta, grows = settings.shards.has_value(), deadline,
@@ -421,8 +427,19 @@ void propose_stream_change(const Router& router, const Call& call, Respond respo
           ServiceReply result;
           encode_stream(*changed, *result.response.mutable_change_stream()->mutable_stream());
           respond(std::move(result));
-        });
+        },
+        change.pending);
   });
+}
+
+void propose_stream_change(const Router& router, const Call& call, Respond respond) {
+  const auto valid = check_stream_name(call.request.change_stream().name());
+  if (!valid) return respond(failure(valid.error()));
+  plan_change(router, call,
+              [&router, call, respond = std::move(respond)](Result<PlannedChange> change) mutable {
+                if (!change) return respond(failure(change.error()));
+                propose_planned_change(router, call, *std::move(change), std::move(respond));
+              });
 }
 
 // Makes `stream` compacted, unless one of its shards from `shard` on is sealed. A move that is
@@ -461,15 +478,17 @@ void compact_unless_sealed(const Router& router,
 }
 
 // Returns the stream as the request would leave it. A new one starts without any limits.
-Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
-                                          const wire::ChangeStreamRequest& wanted,
+Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table, const std::string& name,
+                                          const PlannedChange& change,
                                           const Result<void>& can_tier) {
-  const net::StreamSettings settings = net::settings_of(wanted);
-  const net::StreamRoute* const known = table.find(wanted.name());
+  const net::StreamSettings& settings = change.settings;
+  const net::StreamRoute* const known = table.find(name);
   net::StreamRoute blank;
-  blank.name = wanted.name();
-  if (known == nullptr) TRY(check_new_stream_name(wanted.name()));
-  TRY_ASSIGN(stream, update_stream(known == nullptr ? blank : *known, settings));
+  blank.name = name;
+  if (known == nullptr) TRY(check_new_stream_name(name));
+  const net::StreamRoute& before = known == nullptr ? blank : *known;
+  TRY_ASSIGN(stream, update_stream(before, settings));
+  if (change.pending) add_pending_limits(stream, *change.pending, before.pending);
   TRY(check_retention_applies(stream, settings));
   if (is_tiered(stream) && (known == nullptr || !is_tiered(*known))) TRY(can_tier);
   if (!settings.shards) return stream;
@@ -481,17 +500,49 @@ Result<net::StreamRoute> previewed_stream(const net::RoutingTable& table,
 }
 
 void preview_stream_change(const Router& router, const Call& call, Respond respond) {
-  auto preview = [&router, wanted = call.request.change_stream(), respond = std::move(respond)](
-                     const Result<void>& can_tier, const Result<void>& current) mutable {
-    if (!current) return respond(failure(current.error()));
-    const auto stream = previewed_stream(*router.table(), wanted, can_tier);
+  auto preview = [&router, name = call.request.change_stream().name(),
+                  respond = std::move(respond)](const Result<void>& can_tier,
+                                                const Result<PlannedChange>& change) mutable {
+    if (!change) return respond(failure(change.error()));
+    const auto stream = previewed_stream(*router.table(), name, *change, can_tier);
     if (!stream) return respond(failure(stream.error()));
     ServiceReply result;
-    encode_stream(*stream, *result.response.mutable_change_stream()->mutable_preview());
+    wire::ChangeStreamReply& reply = *result.response.mutable_change_stream();
+    encode_stream(*stream, *reply.mutable_preview());
+    if (const auto& at_once = change->at_once)
+      net::encode_pending(*at_once, *reply.mutable_at_once());
     respond(std::move(result));
   };
-  router.on_meta([by = call.deadline, preview = std::move(preview)](MetaGroup& meta) mutable {
-    meta.when_current(by, std::bind_front(std::move(preview), meta.check_can_tier()));
+  router.on_meta([&router, call, preview = std::move(preview)](MetaGroup& meta) mutable {
+    plan_change(router, call, std::bind_front(std::move(preview), meta.check_can_tier()));
+  });
+}
+
+ServiceReply deletion_reply(StreamId id, std::string_view name,
+                            const std::optional<net::PendingDeletion>& pending) {
+  ServiceReply result;
+  wire::DeleteStreamReply& reply = *result.response.mutable_delete_stream();
+  reply.set_id(id.value());
+  if (!pending) return result;
+  reply.set_deleted_name(net::deleted_name(net::original_name(name), id));
+  net::encode_pending(*pending, *reply.mutable_pending());
+  return result;
+}
+
+void preview_deletion(const Router& router, MetaGroup& meta, const DeleteStreamRequest& request,
+                      Respond respond) {
+  meta.when_current(request.deadline, [&router, &meta, request, respond = std::move(respond)](
+                                          const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    const auto table = router.table();
+    const net::StreamRoute* const stream = table->find_even_deleted(request.name);
+    if (stream == nullptr) {
+      return respond(
+          failure(Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", request.name))));
+    }
+    const auto wait = meta.deleter().wait_for(request);
+    respond(deletion_reply(stream->id, stream->name,
+                           wait && stream->is_deleted() ? stream->pending : wait));
   });
 }
 
@@ -512,21 +563,56 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   propose_stream_change(router, call, std::move(respond));
 }
 
+namespace {
+
 void serve_delete_stream(const Router& router, const Call& call, Respond respond) {
-  // Validate the name first, because it is written to the metadata log.
-  const auto valid = check_stream_name(call.request.delete_stream().name());
-  if (!valid) return respond(failure(valid.error()));
-  router.on_meta(call.audit, [params = call.request.delete_stream(), deadline = call.deadline,
+  const wire::DeleteStreamRequest& wanted = call.request.delete_stream();
+  DeleteStreamRequest request{.name = wanted.name(),
+                              .id = StreamId(wanted.id()),
+                              .now = wanted.now(),
+                              .deadline = call.deadline};
+  router.on_meta(call.audit, [&router, request = std::move(request), dry_run = wanted.dry_run(),
                               respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.delete_stream(
-        params.name(), StreamId(params.id()), deadline,
-        [respond = std::move(respond)](const std::expected<StreamId, Refusal>& outcome) mutable {
-          if (!outcome) return respond(failure(outcome.error()));
-          ServiceReply result;
-          result.response.mutable_delete_stream()->set_id(outcome->value());
-          respond(std::move(result));
-        });
+    if (dry_run) return preview_deletion(router, meta, request, std::move(respond));
+    meta.deleter().remove(request,
+                          [name = request.name, respond = std::move(respond)](
+                              const std::expected<StreamDeleted, Refusal>& deleted) mutable {
+                            respond(deleted ? deletion_reply(deleted->id, name, deleted->pending)
+                                            : failure(deleted.error()));
+                          });
   });
+}
+
+void serve_undo_stream(const Router& router, const Call& call, Respond respond) {
+  Reply<StreamUndone> done = [&router, respond = std::move(respond)](
+                                 const std::expected<StreamUndone, Refusal>& undone) mutable {
+    if (!undone) return respond(failure(undone.error()));
+    // This runs while the command is applied, so the table has both streams.
+    const auto table = router.table();
+    ServiceReply result;
+    wire::UndoStreamReply& reply = *result.response.mutable_undo_stream();
+    encode_stream(*table->find(undone->id), *reply.mutable_stream());
+    reply.set_was_deleted(undone->was_deleted);
+    if (const net::StreamRoute* const replaced = table->find(undone->replaced))
+      encode_stream(*replaced, *reply.mutable_replaced());
+    respond(std::move(result));
+  };
+  router.on_meta(call.audit, [wanted = call.request.undo_stream(), deadline = call.deadline,
+                              done = std::move(done)](MetaGroup& meta) mutable {
+    meta.deleter().undo(wanted.name(), wanted.replace(), deadline, std::move(done));
+  });
+}
+
+}  // namespace
+
+void serve_deletion(const Router& router, const Call& call, Respond respond) {
+  const bool undoes = call.request.has_undo_stream();
+  const std::string& name =
+      undoes ? call.request.undo_stream().name() : call.request.delete_stream().name();
+  // Validate the name first, because it is written to the metadata log.
+  const auto valid = check_stream_name(net::original_name(name));
+  if (!valid) return respond(failure(valid.error()));
+  (undoes ? serve_undo_stream : serve_delete_stream)(router, call, std::move(respond));
 }
 
 }  // namespace lignum::server

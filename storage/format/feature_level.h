@@ -70,6 +70,10 @@ inline constexpr FeatureLevel kRestartCachesLevel{2};
 inline constexpr FeatureLevel kDistinctGroupsLevel{2};
 // Since version 1.1, the cluster adds data groups by itself, which a rollback could not undo.
 inline constexpr FeatureLevel kGroupGrowthLevel{2};
+// Since version 1.1, a deletion waits for a while, and can be undone meanwhile.
+inline constexpr FeatureLevel kUndoLevel{2};
+// Since version 1.1, the metadata stores the lowest disk limit for which records may be evicted.
+inline constexpr FeatureLevel kAcceptedLimitLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

@@ -97,7 +97,7 @@ def create_live_stream(rig):
         rig.logctl("streams", "create", "live", "--shards", "1")
         if rig.groups_of("live") != rig.groups_of("old"):
             return rig.logctl("append", "live", stdin="x" * FIRST_RECORD_BYTES + "\n")
-        rig.logctl("streams", "delete", "live", "--yes")
+        rig.logctl("streams", "delete", "live", "--now", "--yes")
 
 
 def evict_from_page_cache(directory):

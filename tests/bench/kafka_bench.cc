@@ -208,7 +208,7 @@ Rates measure(Client& client, std::uint16_t port, const Load& load, const Payloa
     offset += wire.read(offset) / batch.size() * load.records_in_batch;
   }
   rates.read = rate(begun);
-  CHECK(client.delete_stream("kafka-bench").has_value());
+  CHECK(client.request_deletion("kafka-bench", {.now = true}).has_value());
   return rates;
 }
 

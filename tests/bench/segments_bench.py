@@ -119,7 +119,7 @@ def measure(node, cost_of):
         return sum(1 for _ in os.scandir(node.directory / "data/groups/1"))
 
     def set_all(*flags):
-        node.logctl("streams", "set", "app*", *flags, "--yes")
+        node.logctl("streams", "set", "app*", *flags, "--now", "--yes")
 
     def delete(share, *flags):
         """Changes the settings of all streams, and waits until most of that share of the segments is gone."""
@@ -128,7 +128,7 @@ def measure(node, cost_of):
         node.wait_for(lambda: count_segments() < wanted, f"{' '.join(flags)} has deleted segments")
 
     def delete_a_stream():
-        node.logctl("streams", "delete", "app0", "--yes")
+        node.logctl("streams", "delete", "app0", "--now", "--yes")
         time.sleep(5)
 
     def idle():

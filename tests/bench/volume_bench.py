@@ -123,7 +123,7 @@ def main():
         # Retention begins after a third of the run.
         limit = int(options.gb * 1e9 / 3 / (STREAMS - KEPT_STREAMS))
         for app in range(KEPT_STREAMS, STREAMS):
-            rig.logctl("streams", "set", f"app{app}", "--retention-bytes", f"{limit}B", "--yes")
+            rig.logctl("streams", "set", f"app{app}", "--retention-bytes", f"{limit}B", "--now", "--yes")
         run = Run(rig, options)
         with concurrent.futures.ThreadPoolExecutor(SENDERS + 1) as pool:
             senders = [pool.submit(run.send, number) for number in range(SENDERS)]

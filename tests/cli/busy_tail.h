@@ -124,7 +124,14 @@ class BusyClient final : public Client {
                                           StreamChanges /*changes*/) override {
     return none();
   }
-  Result<void> delete_stream(std::string_view /*name*/) override { return none(); }
+  Result<std::optional<DeletedStream>> request_deletion(std::string_view /*name*/,
+                                                        DeletionOptions /*options*/) override {
+    return none();
+  }
+  Result<std::vector<StreamDescription>> list_deleted_streams() override { return none(); }
+  Result<UndoneStream> undo_stream(std::string_view /*name*/, bool /*replace*/) override {
+    return none();
+  }
   Result<NodeStat> stat() override { return none(); }
   Result<std::vector<ClusterMember>> members() override { return none(); }
   Result<Epoch> wait_for_change(Epoch /*known*/) override { return none(); }

@@ -302,7 +302,9 @@ Result<StreamDescription> FakeClient::change_stream(std::string_view name, Strea
   return description;
 }
 
-Result<void> FakeClient::delete_stream(std::string_view name) {
+Result<std::optional<DeletedStream>> FakeClient::request_deletion(std::string_view name,
+                                                                  DeletionOptions options) {
+  if (options.dry_run) return std::nullopt;
   calls.push_back(fmt::format("delete {}", name));
   if (streams.erase(std::string(name)) == 0) return no_stream(name);
   return {};

@@ -97,7 +97,13 @@ class FakeClient final : public Client {
   Result<void> erase(std::string_view stream, ShardNumber shard,
                      std::vector<RecordPosition> records) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
-  Result<void> delete_stream(std::string_view name) override;
+  // Like a cluster at feature level 1, it purges a deleted stream at once.
+  Result<std::optional<DeletedStream>> request_deletion(std::string_view name,
+                                                        DeletionOptions options) override;
+  Result<std::vector<StreamDescription>> list_deleted_streams() override { return {}; }
+  Result<UndoneStream> undo_stream(std::string_view /*name*/, bool /*replace*/) override {
+    return fail(Errc::kUnsupported, "nothing can be undone");
+  }
   Result<NodeStat> stat() override { return node; }
   Result<std::vector<ClusterMember>> members() override {
     return std::vector<ClusterMember>{{.node = node.node, .address = address}};

@@ -46,13 +46,14 @@ SETUP = [
     "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB --evict after:6h --divert pushes",
     "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
     "ingest-rules add probes web path=/healthz --drop --yes",
+    "settings set streams.undo_window 3d", "streams set app --retention-bytes 1B",
     "contexts add local 127.0.0.1:1",
 ]
 RECORDS = '{"level":"error","msg":"failed","host":"web1","ms":12}\n{"level":"info","msg":"done","ms":3}\n'
 
 JSON_COMMANDS = [
     "streams describe tiered", "policies ls", "searches describe slow", "searches ls",
-    "ingest-rules ls",
+    "ingest-rules ls", "settings ls",
     "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors", "append app --json",
     "backups create URL", "backups ls URL", "backups verify URL", "balance", "cluster status",
     "consumers describe billing", "consumers ls", "consumers seek billing app --from start", "contexts ls",
@@ -61,7 +62,7 @@ JSON_COMMANDS = [
     "users ls", "verify --cluster", "version",
 ]
 JSON_REQUESTS = [
-    "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers",
+    "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers", "/v1/settings",
     "/v1/alerts", "/v1/alerts/errors", "/v1/alerts/errors/history", "/v1/cluster", "/v1/consumers",
     "/v1/consumers/billing", "/v1/receivers", "/v1/roles", "/v1/sso", "/v1/streams/app",
     "/v1/streams/app/counts?by=host&of=ms", "/v1/streams/app/counts?step=1h", "/v1/streams/app/records?cursor=true",
@@ -69,7 +70,8 @@ JSON_REQUESTS = [
     "/v1/streams/missing", "/v1/streams?counters=true&limit=9", "/v1/users", "/v1/whoami",
 ]
 ROUTES_WITH_PARAMETERS = [
-    "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers",
+    "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers", "GET /v1/settings",
+    "POST /v1/streams/*/undo",
     "GET /readyz", "GET /trafficz",
     "GET /v1/alerts", "GET /v1/alerts/*/history", "GET /v1/consumers/-", "GET /v1/streams",
     "GET /v1/streams/*/counts", "GET /v1/streams/*/records", "POST /v1/alerts/-/backtest",

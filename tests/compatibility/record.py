@@ -133,7 +133,9 @@ def add_streams(cluster):
 
 def add_compacted_stream(cluster):
     def configure(*settings):
-        cluster.logctl("streams", "set", "table", *(f"--config={each}" for each in settings))
+        # Version 1.0 asks for no confirmation.
+        yes = ["--yes"] if "--yes" in cluster.logctl("streams", "set", "--help") else []
+        cluster.logctl("streams", "set", "table", *yes, *(f"--config={each}" for each in settings))
 
     def is_compacted():
         shard = cluster.json("streams", "describe", "table")[0]["shards"][0]

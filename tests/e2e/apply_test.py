@@ -168,8 +168,12 @@ class Apply(NodeCase):
 
     def test_deleting_records_needs_both_flags(self):
         self.apply("streams: [{name: kept, retention: 30d}]\npolicies: [{name: 'kept*', retention: 30d}]")
+        self.logctl("append", "kept", stdin="one\n")
+        # Otherwise a lower limit waits, and needs no flag.
+        self.logctl("settings", "set", "streams.undo_window", "0s")
+        self.addCleanup(self.logctl, "settings", "reset", "streams.undo_window")
         for text in ["streams: [{name: kept, %s}]" % member for member in (
-                "retention: 29d", "retention_ms: 5", "retention_bytes: 1GiB", "evict: 'after:1h'", "compact: true",
+                "retention_ms: 1", "retention_bytes: 1B", "evict: 'after:1h'", "compact: true",
                 "config: {cleanup.policy: ' compact,compact'}")] + [
                 "policies: [{name: 'kept*', shard_count: 1}]",
                 "ingest_rules: [{name: kept, streams: [kept], query: x, drop: true}]"]:
@@ -192,8 +196,11 @@ class Apply(NodeCase):
         self.apply("streams: [{name: p-theirs}]\npolicies: [{name: 'p-l*', retention: 9d}]", "--set", "theirs")
         text = "policies: [{name: 'p-*', retention: 1d}]\nstreams: [{name: p-own}]"
         self.assertIn("--existing would also change 1 stream (p-a)", self.apply(text))
-        self.changes_nothing(text, "--existing", "--yes", status=2)
-        self.apply(text, "--existing", *FORCE)
+        self.logctl("append", "p-a", stdin="one\n")
+        self.logctl("settings", "set", "streams.undo_window", "0s")
+        self.addCleanup(self.logctl, "settings", "reset", "streams.undo_window")
+        self.changes_nothing(text.replace("1d", "1ms"), "--existing", "--yes", status=2)
+        self.apply(text, "--existing")
         self.assertEqual(self.days("p-a", "p-long", "p-own", "p-theirs"), [1, 7, 7, 7])
 
     def test_sets_prune_only_their_own_objects(self):
@@ -334,7 +341,8 @@ metrics: [{name: m, owner: ada, streams: [a], query: '('}]""", status=2)
         self.apply("streams: [{name: ns-a}, {name: ns-b}, {name: ns-table, compact: true}, {name: ns}]")
         self.logctl("streams", "set", "ns-*", "--retention", "3d")
         self.logctl("streams", "set", "ns-*", "--retention", "1d", "--dry-run")
-        self.assertIn("add --yes", self.run_logctl("streams", "set", "ns-*", "--retention", "1ms").stderr)
+        self.logctl("append", "ns-b", stdin="one\n")
+        self.assertIn("add --yes", self.run_logctl("streams", "set", "ns-*", "--retention", "1ms", "--now").stderr)
         self.assertEqual(self.days("ns-a", "ns-b", "ns"), [3, 3, 7])
         self.logctl("streams", "set", "ns-*", "--retention", "1ms", "--yes")
         self.assertEqual(self.run_logctl("streams", "set", "none-*", "--retention", "3d").returncode, 3)

@@ -131,6 +131,8 @@ class Coverage(audit_test.Case):
         # The second one proposes no command, and still gets its event.
         run("shards.balance", "change balancer", "off", "balance off")
         run("delete_stream", "delete stream", "app", "streams delete app -y")
+        run("undo_stream", "undo stream", "app", "streams undo app")
+        run("delete_stream", "delete stream", "app", "streams delete app --now -y")
 
     def change_access(self, who):
         for case in [("add", "add user", "ben", "users add ben --read app"),
@@ -178,6 +180,9 @@ class Coverage(audit_test.Case):
             self.route(f"POST /v1/{kind}", [], body | {"name": "x"}, f"add {noun}", "x")
             self.route(f"PUT /v1/{kind}/*", ["x"], body, f"change {noun}", "x")
             self.route(f"DELETE /v1/{kind}/*", ["x"], None, f"remove {noun}", "x")
+        window = "streams.undo_window"
+        self.route("PUT /v1/settings/*", [window], {"value": "3d"}, "change setting", window)
+        self.route("DELETE /v1/settings/*", [window], None, "reset setting", window)
         self.route("PUT /v1/searches/*/*", ["ada", "x"], query, "change search", "ada/x")
         self.route("DELETE /v1/searches/*/*", ["ada", "x"], None, "remove search", "ada/x")
 
@@ -238,6 +243,8 @@ class Coverage(audit_test.Case):
                      ("DELETE /v1/alerts/*", ["quiet"], None, "remove alert", "quiet"),
                      ("PUT /v1/alerts/-/restriction", [], {"allow": None}, "restrict alerts", ""),
                      ("PUT /v1/receivers/*/restriction", ["pager"], {"allow": []}, "restrict receiver", "pager"),
+                     ("DELETE /v1/streams/*", ["web"], None, "delete stream", "web"),
+                     ("POST /v1/streams/*/undo", ["web"], {}, "undo stream", "web"),
                      ("DELETE /v1/streams/*", ["web"], None, "delete stream", "web"),
                      ("POST /v1/users", [], {"name": "bob"}, "add user", "bob"),
                      ("PATCH /v1/users/*", ["bob"], {"read_rate": "1MiB/s"}, "change user", "bob"),

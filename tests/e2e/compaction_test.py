@@ -216,7 +216,7 @@ class Settings(CompactionCase):
 
     def test_logctl_changes_the_settings(self):
         self.create()
-        self.logctl("streams", "set", self.stream, "--config", "delete.retention.ms=5")
+        self.logctl("streams", "set", self.stream, "--config", "delete.retention.ms=5", "--yes")
         config = self.logctl_json("streams", "describe", self.stream)[0]["config"]
         self.assertEqual((config["delete.retention.ms"], config["cleanup.policy"]), ("5", "compact"))
         for words in (("--config", "nonsense=1"), ("--config", "segment.ms=1", "--retention", "1d")):
@@ -334,7 +334,7 @@ class Space(CompactionCase):
         self.wait_until(lambda: not self.is_on_disk("first-value") and not self.is_on_disk("second-value"),
                         "the removed values are purged")
         self.assertEqual([record["msg"] for record in self.read()], ["third-value", "fourth-value"])
-        self.logctl("streams", "delete", self.stream, "--yes")
+        self.logctl("streams", "delete", self.stream, "--now", "--yes")
         self.wait_until(lambda: not self.is_on_disk("third-value"), "the compacted log is purged")
 
 

@@ -122,7 +122,7 @@ TEST_F(ConsumerCursorTest, SkipsShardsThatDoNotExist) {
   ConsumerCursor cursor(*client_, "g");
   ASSERT_TRUE(cursor.commit(in_app("0=1,2=0") + ";" + web + ":0=1"));
   EXPECT_EQ(cursor.committed_shards(), 2U);
-  ASSERT_TRUE(client_->delete_stream("web"));
+  ASSERT_TRUE(client_->request_deletion("web", {.now = true}));
   ASSERT_TRUE(cursor.commit(in_app("0=2,2=0") + ";" + web + ":0=2"));
   EXPECT_EQ(cursor.committed_shards(), 1U);
   EXPECT_EQ(stored(), in_app("0=2"));

@@ -79,7 +79,7 @@ class Limit(NodeCase):
         self.assertIn("the logs take", self.logctl_json("stat")[0]["disk_limit"]["warning"])
         self.assertIn("\nlignum_disk_limit_blocked 1\n", self.node.request("/metrics"))
 
-        self.logctl("streams", "set", "orders", "--evict", "after:0s")
+        self.logctl("streams", "set", "orders", "--evict", "after:0s", "--yes")
         self.wait_until(lambda: "within limits.disk again" in log.read_text(), "the warning ends")
         self.assertIn("\nlignum_disk_limit_blocked 0\n", self.node.request("/metrics"))
         stat = self.logctl_json("stat")[0]

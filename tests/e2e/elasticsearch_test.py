@@ -429,7 +429,7 @@ class Bulk(ElasticsearchCase):
                 reply = pool.submit(self.call, path, body, content_type, self.admin)
                 while not reply.done() and self.call(f"/v1/streams/{name}-0", key=self.admin).status == 404:
                     pass
-                self.logctl("streams", "set", name, "--config", "cleanup.policy=compact")
+                self.logctl("streams", "set", name, "--config", "cleanup.policy=compact", "--yes")
                 self.assertEqual(reply.result().status, 204 if self.records(name) else 400)
                 self.assertEqual(len(self.records(f"{name}-*")), 300)
 

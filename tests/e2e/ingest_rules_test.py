@@ -507,7 +507,8 @@ class Cluster(RulesCase):
             node.process.send_signal(signal.SIGSTOP)
             if change == "replaced":
                 self.logctl("streams", "delete", stream, "--yes")
-            self.logctl("streams", "set" if change == "changed" else "create", stream, "--config", "cleanup.policy=compact")
+            self.logctl("streams", "set" if change == "changed" else "create", stream, "--config", "cleanup.policy=compact",
+                        *["--yes"] * (change == "changed"))
             with self.subTest(stream):
                 self.assertIn(self.masked_key_status(stream, lambda: node.process.send_signal(signal.SIGCONT)), (400, 503))
 

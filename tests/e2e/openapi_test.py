@@ -196,7 +196,8 @@ class Description(ProviderCase):
         self.send_all("PUT /v1/streams/app", "PATCH /v1/streams/app", "POST /v1/streams/app/records",
                       "GET /v1/streams/app", "GET /v1/streams/table", "GET /v1/streams/archive",
                       "GET /v1/streams?counters=true&limit=9", "GET /v1/streams?names=true",
-                      "DELETE /v1/streams/table")
+                      "GET /v1/streams/table/undo", "DELETE /v1/streams/table", "GET /v1/streams?deleted=true",
+                      "POST /v1/streams/table/undo", "DELETE /v1/streams/table?now=true")
 
     def use_records(self):
         records = "/v1/streams/app/records"
@@ -256,6 +257,7 @@ class Description(ProviderCase):
                 self.wait_until(lambda: "dropped" in self.send("POST /v1/streams/app/records", {"level": "debug"}),
                                 "the rule applies")
             self.send(f"DELETE {path}")
+        self.send_all("PUT /v1/settings/streams.undo_window", "GET /v1/settings", "DELETE /v1/settings/streams.undo_window")
         self.send_all("PUT /v1/searches/slow", "GET /v1/searches/slow", "DELETE /v1/searches/slow")
         self.logctl("apply", "-f", "-", "--set", "shop", stdin=json.dumps({
             "policies": [{"name": "shop-*", "retention": "forever"}],

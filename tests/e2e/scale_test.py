@@ -79,7 +79,7 @@ WITHOUT_CASE = {
     "is sent by the node itself in the cases of 'shards'": ["section.load", "section.command"],
     # HTTP handlers have their own threads, so only the requests that they send reach a reactor.
     "sends the native request of the same purpose": [
-        *(route for route in http_routes() if re.search("/v1/(policies|searches|ingest_rules|markers)", route)),
+        *(route for route in http_routes() if re.search("/v1/(policies|searches|ingest_rules|markers|settings|streams/./undo)", route)),
         *(f"{method} /v1/streams/*" for method in ("GET", "PUT", "PATCH", "DELETE")),
         *(f"{method} /v1/{kind}" for kind in ("users", "roles", "alerts") for method in ("GET", "POST")),
         *(f"{method} /v1/{kind}/*" for kind in ("users", "roles", "alerts") for method in ("PATCH", "DELETE")),
@@ -338,6 +338,10 @@ class Scale(audit_test.Case):
         self.change_topics(44, lambda name: b"\2" + text(name) + changes, b"\0")
         self.change_topics(37, lambda name: text(name) + pack("ii", 2, -1), timeout + b"\0", INVALID_PARTITIONS)
         self.change_topics(20, text, timeout, UNKNOWN_TOPIC)
+        self.native("undo_stream", {1: NAMES[-1]})
+        # Deleted streams count toward the limit.
+        deleted = self.node.logctl("streams", "ls", "--deleted", "-o", "json").splitlines()
+        self.native("delete_stream", *({1: json.loads(line)["name"], 3: 1} for line in deleted), via=self.admin)
         self.change_topics(19, lambda name: text(name) + pack("ihii", 1, 1, 0, 0), timeout, TOPIC_EXISTS)
 
     def use_classic_groups(self):

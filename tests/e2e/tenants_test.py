@@ -20,8 +20,8 @@ from loki_client import LiveTail, Loki
 # The replies of these routes contain nothing that is derived from the contents of records.
 WITHOUT_RECORDS = re.compile(r"""
     POST\ (/v1/streams/\*/records|(/otlp)?/v1/logs|/loki/api/v1/push|/api/prom/push|/v1/producers)
-  | \w+\ /v1/(streams|consumers|roles|users|receivers|policies|searches|ingest_rules|markers|sso)(/\*)*
-  | \w+\ /v1/\w+/[*-]/(commit|seek|keys|keys/\*|cordon|drain|restriction|start|code|device|token)
+  | \w+\ /v1/(streams|consumers|roles|users|receivers|policies|searches|ingest_rules|markers|settings|sso)(/\*)*
+  | \w+\ /v1/\w+/[*-]/(commit|seek|keys|keys/\*|cordon|drain|restriction|start|code|device|token|undo)
   | \w+\ (/|/ui/\*/\*|/es/\*\*|/livez|/readyz|/trafficz|/metrics|/v1/(cluster|whoami|logout|openapi.yaml))
   | GET\ /loki/api/v1/status/buildinfo""", re.X)
 

@@ -149,7 +149,7 @@ class UndoneDeletion(secrets_test.Case):
         shutil.copytree(node.data, earlier)
         self.assertTrue(node.start())
         for name in self.STREAMS:
-            node.logctl("streams", "delete", name, "--yes")
+            node.logctl("streams", "delete", name, "--now", "--yes")
         node.stop()
         # Only group 0 goes back in time.
         for part in "groups/0", "snapshots/0", "state":
@@ -173,7 +173,7 @@ class UndoneDeletion(secrets_test.Case):
         # These commands must not wait for the closed shard.
         self.assertIn("delete it again", restored.run("streams", "describe", "tiered", timeout="5m").stdout)
         self.assertRegex(restored.run("streams", "ls", timeout="5m").stdout, r"kept .* 101 ")
-        restored.logctl("streams", "delete", "tiered", "--yes", timeout="5m")
+        restored.logctl("streams", "delete", "tiered", "--now", "--yes", timeout="5m")
 
 
 if __name__ == "__main__":

@@ -70,7 +70,7 @@ lignum_test(server_compaction_tests
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests
-  SOURCES group/disk_limit_test.cc group/eviction_test.cc group/offload_test.cc
+  SOURCES group/disk_limit_test.cc group/eviction_test.cc group/offload_test.cc group/undo_test.cc
   LIBRARIES lignum_service lignum_client lignum_sim lignum_peer
   LABELS server)
 lignum_test(server_balancer_tests

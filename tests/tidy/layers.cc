@@ -110,7 +110,8 @@ const std::vector<Layer> kLayers = {
      .third_parties = {"fmt/", "boost/", "google/", "openssl/", "xxhash.h"}},
     {.name = "server core",
      .files = kServerCore,
-     .project = Names{"raft/", "storage/text/stream_settings_text.", "storage/text/units."} +
+     .project = Names{"raft/", "storage/text/cluster_settings.",
+                      "storage/text/stream_settings_text.", "storage/text/units."} +
                 kFormats + kLog + kServerCore + kPureNet,
      .third_parties = {"fmt/", "google/", "xxhash.h"}},
     {.name = "server front ends",

@@ -98,8 +98,8 @@ class DiskLimitFeature final : public Feature {
     Stream stream{.audited = context_.admin.create_stream(name, kLimitShards),
                   .evict_after = evict_after};
     if (evict_after) {
-      context_.admin.set_up(
-          {"streams", "set", name, "--evict", fmt::format("after:{}s", evict_after->count())});
+      context_.admin.set_up({"streams", "set", name, "--evict",
+                             fmt::format("after:{}s", evict_after->count()), "--yes"});
     }
     return stream;
   }

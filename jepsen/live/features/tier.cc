@@ -38,8 +38,8 @@ class TierFeature final : public Feature {
         client_(context.admin.connect(
             context.admin.add_user("tier", {"--write", "tiered", "--read", "tiered"}))) {
     // With the feature "disk-limit", this policy would delete the records of any other stream.
-    context.admin.set_up(
-        {"streams", "set", stream_.name, "--local-retention", "0s", "--evict", "after:0s"});
+    context.admin.set_up({"streams", "set", stream_.name, "--local-retention", "0s", "--evict",
+                          "after:0s", "--yes"});
     // On a busy machine, no backup may finish during the faults. If none does now either, the run
     // reports that it had nothing to check.
     for (std::uint64_t i = 0; i < kRecordsPerRead; ++i) append();

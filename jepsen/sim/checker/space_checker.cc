@@ -194,7 +194,7 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
   const auto groups = node.host()->router().hosted_groups();
   const auto table = node.host()->router().table();
   for (const auto& [group, hosted] : *groups) {
-    const auto offload_horizon = limit.offload_horizon(group);
+    const auto offload_horizon = limit.horizon(group, server::Remedy::kOffload);
     const auto horizon = offload_horizon.or_else([&] { return limit.horizon(group); });
     if (!horizon || hosted->data() == nullptr) continue;
     for (const auto& [key, shard] : hosted->data()->state().shards()) {
@@ -219,7 +219,7 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
 // The request is checked instead of the trims, because only the requesting node need be above its
 // limit. check_start() holds the trims to the request.
 void SpaceChecker::check_horizon(SimNode& node, GroupId group) {
-  const auto offload_horizon = node.host()->disk_limit().offload_horizon(group);
+  const auto offload_horizon = node.host()->disk_limit().horizon(group, server::Remedy::kOffload);
   const auto horizon = offload_horizon ? offload_horizon : node.host()->disk_limit().horizon(group);
   Node& seen = nodes_[node.number()];
   // An eviction can begin and end between two calls of count_job_pairs().

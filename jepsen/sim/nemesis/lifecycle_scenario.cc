@@ -388,6 +388,7 @@ void LifecycleScenario::set_policy(Stream& stream, const SpaceChecker::Policy& p
   net::Call call;
   wire::ChangeStreamRequest& request = *call.request.mutable_change_stream();
   request.set_name(stream.name);
+  request.set_now(true);
   request.set_retention_ms(policy.retention_ms);
   request.set_retention_bytes(policy.retention_bytes);
   request.set_evict_after_ms(policy.evict_after_ms);

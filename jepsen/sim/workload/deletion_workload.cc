@@ -22,6 +22,7 @@
 #include "jepsen/sim/workload/record_registry.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/documents.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -30,6 +31,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/record.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/text/cluster_settings.h"
 
 namespace lignum::jepsen {
 
@@ -53,10 +55,12 @@ struct KindNames {
 };
 
 KindNames names_of(DeletionWorkload::Kind kind) {
-  constexpr std::array<KindNames, 3> kNames = {
+  constexpr std::array<KindNames, 5> kNames = {
       {{.stream = "remade", .steps = "remade stream", .tails = "remade tails"},
        {.stream = "retained", .steps = "retained stream", .tails = "retained tails"},
-       {.stream = "erased", .steps = "erased stream", .tails = "erased tails"}}};
+       {.stream = "erased", .steps = "erased stream", .tails = "erased tails"},
+       {.stream = "remade-undone", .steps = "undone stream", .tails = "undone tails"},
+       {.stream = "remade-expired", .steps = "expired stream", .tails = "expired tails"}}};
   return kNames.at(static_cast<std::size_t>(kind));
 }
 
@@ -106,11 +110,12 @@ void DeletionWorkload::begin() {
 void DeletionWorkload::client_lost() {
   if (!busy_) return;
   if (std::exchange(removing_, false)) take_another_name();
+  is_unsure_ = is_unsure_ || is_mistaken_;
   ended(step_);
 }
 
 void DeletionWorkload::settle() {
-  if (!limit_ || !id_) return;
+  if ((!limit_ && kind_ != Kind::kUndone) || !id_) return;
   settle_by_ = world_.now() + kSettleMax;
   later();
 }
@@ -123,14 +128,17 @@ void DeletionWorkload::later() {
 }
 
 void DeletionWorkload::step() {
-  if (settle_by_) return measure();
+  if (settle_by_) return kind_ == Kind::kUndone ? verify_kept() : measure();
+  if (kind_ == Kind::kExpired && !has_short_window_) return shorten_undo_window();
   if (!id_) return create();
   if (unread_ > 0) return read(ShardNumber(--unread_));
   const std::uint64_t draw = random_.below(24);
   if (draw < 4) {
     read(ShardNumber(static_cast<std::uint32_t>(random_.below(shards_))));
-  } else if (draw < 6 && kind_ == Kind::kRecreated) {
+  } else if (draw < 6 && (kind_ == Kind::kRecreated || kind_ == Kind::kExpired)) {
     remove();
+  } else if (draw < 8 && kind_ == Kind::kUndone) {
+    is_mistaken_ ? undo() : make_mistake();
   } else if (draw < 7 && kind_ == Kind::kErased) {
     erase();
   } else {
@@ -226,6 +234,7 @@ void DeletionWorkload::remove() {
   removing_ = true;
   net::Call call;
   call.request.mutable_delete_stream()->set_name(name());
+  call.request.mutable_delete_stream()->set_now(kind_ == Kind::kRecreated);
   // Do not retry: a second attempt might delete the next stream of that name.
   call.retry = net::Retry::kUnlessStarted;
   this->call(std::move(call),
@@ -245,6 +254,80 @@ void DeletionWorkload::on_removed(StreamId id, const net::CallResult& result) {
   deleted_.insert(id);
   id_.reset();
   shards_ = static_cast<std::uint32_t>(1 + random_.below(2));
+}
+
+void DeletionWorkload::shorten_undo_window() {
+  net::Call call;
+  wire::DocumentsRequest& request = *call.request.mutable_documents();
+  request.set_action(wire::DocumentsRequest::REPLACE);
+  request.set_kind(wire::DocumentsRequest::SETTING);
+  request.set_id(std::string(kUndoWindowSetting));
+  request.set_json(R"({"value":"2s"})");
+  this->call(std::move(call),
+             [this](const net::CallResult& result) { has_short_window_ = !result.error; });
+}
+
+void DeletionWorkload::make_mistake() {
+  // A limit that deletes nothing now takes effect at once.
+  if (append_times_.empty()) return append();
+  net::Call call;
+  call.retry = net::Retry::kUnlessStarted;
+  if (random_.chance(1, 2)) {
+    call.request.mutable_delete_stream()->set_name(name());
+  } else {
+    call.request.mutable_change_stream()->set_name(name());
+    call.request.mutable_change_stream()->set_retention_bytes(1);
+  }
+  is_mistaken_ = true;
+  this->call(std::move(call), [this](const net::CallResult& result) {
+    is_unsure_ = is_unsure_ || result.error;
+    if (result.error) return;
+    ++world_.faults["mistake made"];
+    if (!result.response.delete_stream().has_pending() &&
+        !result.response.change_stream().stream().has_pending())
+      violation("a mistake has taken effect at once");
+  });
+}
+
+void DeletionWorkload::undo() {
+  net::Call call;
+  call.retry = net::Retry::kUnlessStarted;
+  call.request.mutable_undo_stream()->set_name(name());
+  this->call(std::move(call), [this](const net::CallResult& result) {
+    if (result.error && result.error->code() != Errc::kNotFound) {
+      is_unsure_ = true;
+      return;
+    }
+    is_mistaken_ = false;
+    unread_ = shards_;
+    if (result.error) {
+      if (!is_unsure_) violation("a mistake cannot be undone");
+      return;
+    }
+    ++world_.faults["mistake undone"];
+    if (id_ != StreamId(result.response.undo_stream().stream().id()))
+      violation("an undo has returned another stream");
+  });
+}
+
+// Unknown outcomes excuse a missing stream during the run. This lookup also finds a deleted one.
+void DeletionWorkload::verify_kept() {
+  if (!id_) return;
+  net::Call call;
+  call.request.set_include_deleted(true);
+  call.request.mutable_offsets()->set_stream(id_->value());
+  call.request.mutable_offsets()->set_linearizable(true);
+  call.shard = ShardKey{.stream = *id_, .shard = ShardNumber(0)};
+  this->call(std::move(call), [this](const net::CallResult& result) {
+    if (!settle_by_ || (result.error && world_.now() < *settle_by_)) return;
+    settle_by_.reset();
+    if (result.error) return violation("it is missing in the end: " + result.error->message());
+    const wire::OffsetsReply& reply = result.response.offsets();
+    verify_bounds(ShardNumber(0), Offset(reply.start_offset()), Offset(reply.watermark()));
+    const auto& acked = acked_[ShardNumber(0)];
+    if (!acked.empty() && acked.rbegin()->first >= Offset(reply.watermark()))
+      violation("it has lost records in the end");
+  });
 }
 
 void DeletionWorkload::append() {
@@ -277,7 +360,8 @@ void DeletionWorkload::on_acked(Value value, const AppendAck& ack) {
     return violation(fmt::format("an append was acknowledged at {}, and there were only {}",
                                  ack.offset.value(), sequence_ - first_));
   }
-  if (kind_ == Kind::kErased) append_times_.emplace(value, ack.append_time);
+  if (kind_ == Kind::kErased || kind_ == Kind::kUndone)
+    append_times_.emplace(value, ack.append_time);
   if (!acked_[ack.shard].emplace(ack.offset, value).second) {
     violation(fmt::format("two appends were acknowledged at {}", ack.offset.value()));
   }
@@ -365,6 +449,8 @@ void DeletionWorkload::on_read(ShardNumber shard, Offset from, const net::CallRe
     return;
   }
   if (result.error->code() == Errc::kNotFound) {
+    is_mistaken_ = is_mistaken_ || is_unsure_;
+    if (is_mistaken_) return;
     return violation("the stream is reported as missing, but was never deleted");
   }
   // The read started at an acknowledged offset or at the beginning.
@@ -424,7 +510,7 @@ bool DeletionWorkload::is_recreated(std::string_view stream) {
 
 // A lagging replica may serve a Fetch, so it may still return a record that was erased.
 void DeletionWorkload::verify_fetched(const FetchedRecords& fetched) {
-  if (kind_ == Kind::kRecreated || fetched.stream != name()) return;
+  if (is_recreated(fetched.stream) || fetched.stream != name()) return;
   for (const auto& [offset, value] : fetched.records) {
     if (value.client() == writer_ && value.sequence() < sequence_) continue;
     return violation(fmt::format("Fetch returns at {} what was never appended", offset.value()));

@@ -45,8 +45,10 @@ struct FetchedRecords {
 class DeletionWorkload {
  public:
   // kRecreated: the stream is deleted and created again. kRetained: the stream has a size limit.
-  // kErased: records of the stream are erased.
-  enum class Kind : std::uint8_t { kRecreated, kRetained, kErased };
+  // kErased: records of the stream are erased. kUndone: the stream is deleted or given a tiny limit
+  // by mistake, which is then undone, so it must never lose a record. kExpired: like kRecreated,
+  // but the deletions wait for a short undo window, which no other kind may share.
+  enum class Kind : std::uint8_t { kRecreated, kRetained, kErased, kUndone, kExpired };
   // The world must outlive this object. `client` returns the client to use. It is called for every
   // step, because a killed client is replaced.
   DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client);
@@ -66,7 +68,7 @@ class DeletionWorkload {
   [[nodiscard]] bool has_erased_record(Bytes file) const;
   // Checks the records if they are of this workload's stream, unless that is a recreated one.
   void verify_fetched(const FetchedRecords& fetched);
-  // True for the names of the streams that are deleted and created again.
+  // True for the names of the streams that are deleted during the run.
   [[nodiscard]] static bool is_recreated(std::string_view stream);
 
  private:
@@ -86,6 +88,10 @@ class DeletionWorkload {
   void on_created(const net::CallResult& result);
   void remove();
   void on_removed(StreamId id, const net::CallResult& result);
+  void shorten_undo_window();
+  void make_mistake();
+  void undo();
+  void verify_kept();
   // Follows the stream until it is deleted or the client is killed.
   void follow();
   void on_tail_update(SimTail& tail);
@@ -116,6 +122,11 @@ class DeletionWorkload {
   bool running_ = false;
   bool busy_ = false;
   bool removing_ = false;
+  bool has_short_window_ = false;
+  // kUndone: a mistake may be in effect. And whether a mistake or an undo has had an unknown
+  // outcome, so that it can take effect at any time.
+  bool is_mistaken_ = false;
+  bool is_unsure_ = false;
   std::uint64_t step_ = 0;
   std::optional<MonotonicTime> settle_by_;
   std::uint32_t names_ = 0;

@@ -36,8 +36,8 @@ struct RegisterDocument {
   std::string_view json;
 };
 
-// Indexed by kind.
-constexpr std::array<RegisterDocument, server::kDocumentKinds.size()> kRegisterDocuments = {
+// Indexed by kind. Settings are left out, because arbitrary values would disturb other workloads.
+constexpr std::array<RegisterDocument, schema::Document::SETTING> kRegisterDocuments = {
     {{.id = "new-*", .json = R"({{"evict_after_ms":{}}})"},
      {.id = "slow", .json = R"({{"streams":["logs"],"query":"{}"}})"},
      {.id = "noise", .json = R"({{"streams":["*"],"query":"{}","drop":true}})"},

@@ -14,9 +14,9 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/commands.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/random.h"
-#include "server/state/meta/document_table.h"
 
 namespace lignum::jepsen {
 
@@ -50,7 +50,7 @@ class DocumentWorkload {
   World& world_;
   SimClient& client_;
   Random random_;
-  std::array<Register, server::kDocumentKinds.size()> registers_;
+  std::array<Register, schema::Document::SETTING> registers_;
   std::int64_t changes_ = 0;
   int streams_ = 0;
   bool in_flight_ = false;

@@ -244,7 +244,7 @@ void ShardMoveWorkload::observe(SimNode& node) {
     if (std::exchange(looked_[{node.number(), group}], applied) == applied) continue;
     for (const auto& [stored, section] : data->state().shards()) note(group, stored, section);
     if (const auto table = node.host()->router().table()) {
-      for (auto& [stored, seen] : seen_) seen.stream_deleted |= table->is_deleted(stored.stream);
+      for (auto& [stored, seen] : seen_) seen.stream_deleted |= table->is_purged(stored.stream);
     }
   }
 }

@@ -96,6 +96,7 @@ void Workload::begin_trim_workloads() {
   if (plan_.recreates.value_or(recreates)) add(DeletionWorkload::Kind::kRecreated);
   if (plan_.retains.value_or(retains)) add(DeletionWorkload::Kind::kRetained);
   if (plan_.erases) add(DeletionWorkload::Kind::kErased);
+  if (plan_.waiting_deletions) add(*plan_.waiting_deletions);
   if (plan_.grows) {
     growth_workload_ = std::make_unique<GrowthWorkload>(
         world_, [this]() -> SimClient& { return users_.front()->client(); });

@@ -66,6 +66,9 @@ struct WorkloadPlan {
   std::optional<bool> retains{};
   // Whether the run has an extra stream whose records are erased.
   bool erases = false;
+  // Whether the run has an extra stream whose deletions wait: DeletionWorkload::Kind::kUndone or
+  // kExpired.
+  std::optional<DeletionWorkload::Kind> waiting_deletions{};
   // Whether the run has an extra stream that is compacted (compaction_workload.h).
   bool compacts = false;
   // The retention time of an extra stream that tests expiry by age (retention_workload.h). With 0,

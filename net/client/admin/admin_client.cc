@@ -33,6 +33,7 @@
 #include "net/proto/consumers.pb.h"
 #include "net/proto/moves.pb.h"
 #include "net/proto/parse_proto.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "net/wire/operation.h"
@@ -63,6 +64,7 @@ struct SizeRequest {
     wire::BulkRequest& bulk = *request.mutable_bulk();
     bulk.mutable_offsets()->set_with_bytes(true);
     for (const auto& [stream, shard] : shards) {
+      if (is_deleted_name(stream->name)) request.set_include_deleted(true);
       bulk.set_group(shard->group.value());
       wire::BulkShard& requested = *bulk.add_shards();
       requested.set_stream(stream->id.value());
@@ -134,6 +136,7 @@ std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> 
 
 Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
   wire::Request request;
+  request.set_include_deleted(is_deleted_name(name));
   request.mutable_resolve()->add_names(std::string(name));
   TRY_ASSIGN(response, call(std::move(request)));
   const auto& streams = response.resolve().streams();
@@ -165,15 +168,20 @@ Result<std::vector<StreamDescription>> AdminClient::list_streams() {
 }
 
 Result<std::vector<StreamDescription>> AdminClient::list_admitted(
-    const std::function<Result<void>(const StreamDescription&)>& admit) {
+    const std::function<Result<void>(const StreamDescription&)>& admit, bool deleted) {
   std::vector<StreamDescription> streams;
   std::string after;
   bool unconfirmed = false;
   for (bool more = true; more;) {
     wire::Request request;
     request.mutable_list_streams()->set_after(after);
-    TRY_ASSIGN(response, call(std::move(request)));
-    const wire::ListStreamsReply& page = response.list_streams();
+    request.mutable_list_streams()->set_deleted(deleted);
+    if (deleted) request.set_min_feature_level(kUndoLevel.value());
+    const auto response = call(std::move(request));
+    // As long as a node has version 1.0, every deleted stream is purged at once.
+    if (deleted && !response && response.error().code() == Errc::kUnsupported) return {};
+    TRY(response);
+    const wire::ListStreamsReply& page = response->list_streams();
     unconfirmed = unconfirmed || page.unconfirmed();
     // An empty list has no entry that could carry the `unconfirmed` flag.
     if (page.unconfirmed() && page.streams().empty()) {
@@ -293,6 +301,7 @@ void AdminClient::complete(const wire::Request& request, StreamDescription& stre
 Result<Offset> AdminClient::trim(std::string_view stream, ShardNumber shard, Offset before) {
   TRY_ASSIGN(info, resolve(stream));
   wire::Request request;
+  request.set_include_deleted(is_deleted_name(stream));
   wire::TrimRequest& body = *request.mutable_trim();
   body.set_stream(info.id());
   body.set_shard(shard.value());
@@ -315,6 +324,7 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
       ranges.push_back({.from = record.offset, .to = record.offset.next()});
     }
     wire::Request request;
+    request.set_include_deleted(is_deleted_name(stream));
     wire::EraseRequest& body = *request.mutable_erase();
     body.set_stream(info.id());
     body.set_shard(shard.value());
@@ -325,11 +335,41 @@ Result<void> AdminClient::erase(std::string_view stream, ShardNumber shard,
   return {};
 }
 
-Result<void> AdminClient::delete_stream(std::string_view name) {
+Result<std::optional<DeletedStream>> AdminClient::request_deletion(std::string_view name,
+                                                                   DeletionOptions options) {
   wire::Request request;
   request.mutable_delete_stream()->set_name(std::string(name));
-  TRY(call(std::move(request)));
-  return {};
+  request.mutable_delete_stream()->set_now(options.now);
+  request.mutable_delete_stream()->set_dry_run(options.dry_run);
+  if (options.dry_run) request.set_min_feature_level(kUndoLevel.value());
+  const auto response = call(std::move(request));
+  // As long as a node has version 1.0, no deletion can be undone.
+  if (!response && options.dry_run && response.error().code() == Errc::kUnsupported)
+    return std::nullopt;
+  TRY(response);
+  const wire::DeleteStreamReply& reply = response->delete_stream();
+  if (!reply.has_pending()) return std::nullopt;
+  return DeletedStream{.name = reply.deleted_name(),
+                       .purged_at = wall_time(reply.pending().due_us())};
+}
+
+Result<std::vector<StreamDescription>> AdminClient::list_deleted_streams() {
+  return list_admitted([](const StreamDescription&) { return Result<void>(); }, /*deleted=*/true);
+}
+
+Result<UndoneStream> AdminClient::undo_stream(std::string_view name, bool replace) {
+  wire::Request request;
+  request.set_min_feature_level(kUndoLevel.value());
+  request.mutable_undo_stream()->set_name(std::string(name));
+  request.mutable_undo_stream()->set_replace(replace);
+  TRY_ASSIGN(response, call(std::move(request)));
+  const wire::UndoStreamReply& reply = response.undo_stream();
+  UndoneStream undone{.stream = description_of(reply.stream()), .was_deleted = reply.was_deleted()};
+  if (reply.has_replaced()) {
+    undone.replaced = {.name = reply.replaced().name(),
+                       .purged_at = wall_time(reply.replaced().pending().due_us())};
+  }
+  return undone;
 }
 
 // ---- Node management.

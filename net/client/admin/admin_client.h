@@ -37,7 +37,10 @@ class AdminClient : public Client {
   Result<void> erase(std::string_view stream, ShardNumber shard,
                      std::vector<RecordPosition> records) override;
   Result<StreamDescription> change_stream(std::string_view name, StreamChanges changes) override;
-  Result<void> delete_stream(std::string_view name) override;
+  Result<std::optional<DeletedStream>> request_deletion(std::string_view name,
+                                                        DeletionOptions options) override;
+  Result<std::vector<StreamDescription>> list_deleted_streams() override;
+  Result<UndoneStream> undo_stream(std::string_view name, bool replace) override;
   Result<NodeStat> stat() override;
   Result<std::vector<ClusterMember>> members() override;
   Result<Epoch> wait_for_change(Epoch known) override;
@@ -103,7 +106,7 @@ class AdminClient : public Client {
   // Like list_streams(), but passes each stream to `admit` as it arrives. An error from `admit`
   // aborts the listing.
   [[nodiscard]] Result<std::vector<StreamDescription>> list_admitted(
-      const std::function<Result<void>(const StreamDescription&)>& admit);
+      const std::function<Result<void>(const StreamDescription&)>& admit, bool deleted = false);
 
  private:
   // False if requests can only be served by the configured endpoints

@@ -155,6 +155,14 @@ json::object json_stream(const StreamDescription& stream) {
     for (const auto& [name, value] : stream.config) config[name] = value;
   }
   out["created"] = rfc3339(stream.created, Zone::kUtc);
+  if (const auto& pending = stream.pending) {
+    json::object& members = out["pending"].emplace_object();
+    members["due"] = rfc3339(pending->due, Zone::kUtc);
+    if (pending->retention) members["retention_ms"] = pending->retention->count();
+    if (pending->retention_bytes) members["retention_bytes"] = *pending->retention_bytes;
+    if (pending->records) members["records"] = *pending->records;
+    if (pending->records) members["all_records"] = pending->all_records;
+  }
   return out;
 }
 

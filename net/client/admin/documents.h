@@ -20,7 +20,7 @@
 namespace lignum {
 
 // The values are those of wire::DocumentsRequest::Kind.
-enum class DocumentKind : std::uint8_t { kPolicy, kSearch, kIngestRule, kMarker };
+enum class DocumentKind : std::uint8_t { kPolicy, kSearch, kIngestRule, kMarker, kSetting };
 
 enum class PutMode : std::uint8_t {
   kCreate,   // fails with kAlreadyExists if the document exists

@@ -57,8 +57,8 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Check the route, firewall and MTU between the two, in both directions. Do not stop another "
      "node meanwhile."},
     {"disk_full", "error", "disk full",
-     "Extend the disk, or remove files outside the data directory. Otherwise trim or delete "
-     "streams."},
+     "Extend the disk, or remove files outside the data directory. Otherwise trim streams, or "
+     "delete them with --now."},
     {"replica_corrupt", "error", "corrupt",
      "Check the disk (dmesg), and delete nothing. The node repairs itself if other nodes have a "
      "copy."},

@@ -391,12 +391,17 @@ void Producer::on_stream(const wire::StreamInfo& info, Now now) {
   stream->resolving = false;
   const StreamId id(info.id());
   const auto count = static_cast<std::uint32_t>(info.shards_size());
-  if (!stream->shards.empty() && id == stream->id) add_shards(*stream, count);
-  // Stream IDs only increase. An equal or lower ID comes from a node that has not yet applied the
-  // deletion.
-  if (!stream->shards.empty() && id <= stream->id) return;
+  // Stream IDs only increase, and an undone deletion uses up one. A lower rank therefore comes from
+  // a node that has not yet applied a deletion.
+  const StreamId rank = std::max(id, StreamId(info.returned_as()));
+  if (!stream->shards.empty() && (id == stream->id || rank <= stream->rank)) {
+    if (id == stream->id) add_shards(*stream, count);
+    stream->rank = std::max(stream->rank, rank);
+    return;
+  }
   drop_shards(*stream, Error(Errc::kNotFound, "stream '" + stream->name + "' was deleted"));
   stream->id = id;
+  stream->rank = rank;
   stream->key_shards = stream->first_shards = count;
   stream->has_keys = false;
   add_shards(*stream, count);

@@ -172,6 +172,8 @@ class Producer {
     std::string name;
     bool resolving = false;
     StreamId id;
+    // Of the streams with this name, the one with the highest rank is current.
+    StreamId rank;
     // Empty until the stream is known.
     std::vector<ProducerShard*> shards;
     // The number of shards that keys map to. Less than shards.size() while records are held.

@@ -18,6 +18,7 @@
 #include "net/client/tail/tail_merge.h"
 #include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
+#include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -45,6 +46,12 @@ constexpr std::uint32_t kSmallBatchesPerTurn = 64;
 TailReader::TailReader(Options options)
     : options_(std::move(options)), backoff_(options_.backoff, options_.seed) {
   settings_.backoff = options_.backoff;
+  reads_deleted_ = std::ranges::any_of(options_.tail.streams, is_deleted_name);
+}
+
+std::vector<TailRequest> TailReader::take_requests() {
+  for (TailRequest& each : requests_) each.request.set_include_deleted(reads_deleted_);
+  return std::exchange(requests_, {});
 }
 
 void TailReader::fail(Error error) {

@@ -107,7 +107,7 @@ class TailReader {
   void scan(MonotonicTime now);
   [[nodiscard]] MonotonicTime next_wakeup() const { return next_wakeup_; }
   // Returns the queued requests. The caller sends them and passes each result to on_reply().
-  [[nodiscard]] std::vector<TailRequest> take_requests() { return std::exchange(requests_, {}); }
+  [[nodiscard]] std::vector<TailRequest> take_requests();
 
   // True if turn() should be called, because next() has freed memory or run out of batches.
   [[nodiscard]] bool wants_turn() const { return wants_turn_; }
@@ -277,6 +277,8 @@ class TailReader {
   [[nodiscard]] ReadRecord to_read_record(const Current& current, const RecordView& record);
 
   Options options_;
+  // True if the caller has named a deleted stream.
+  bool reads_deleted_ = false;
   // Set if the tail starts by event time. The start in options_ is then an append time before it.
   std::optional<WallTime> event_since_;
   // The shards whose timestamps have been unusually far ahead. Only these begin at that start.

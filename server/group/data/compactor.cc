@@ -254,7 +254,7 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
                             storage::FooterSet& footers) {
   if (net::is_compacted_log(key)) {
     // It may have been opened while its stream was being deleted.
-    if (table.is_deleted(key.stream)) deps_.reconcile();
+    if (table.is_purged(key.stream)) deps_.reconcile();
     return;
   }
   const auto config = config_to_compact(table, key, shard);

@@ -147,7 +147,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
           replica_, env, *state_,
           {.propose = [this](Payload command,
                              EntryUse use) { return propose_command(std::move(command), use); },
-           .is_deleted = hooks_.is_deleted,
+           .is_purged = hooks_.is_purged,
            .appended_before =
                [this](std::int64_t age_ms) {
                  return retention_manager_.ages().appended_before(age_ms, env_.now());
@@ -277,7 +277,7 @@ bool DataGroup::is_in_transition(ShardKey shard) const {
   // A leadership transfer may be aborted.
   if (replica_.core().transferring() || mover_.pauses_appends()) return true;
   return state_->find(shard) == nullptr
-             ? !hooks_.is_deleted(shard.stream) && !state_->was_dropped(shard)
+             ? !hooks_.is_purged(shard.stream) && !state_->was_dropped(shard)
              : admission_.is_sealing(shard);
 }
 
@@ -881,7 +881,7 @@ Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& t
   const bool permanent = router_.feature_level() >= kPermanentDropsLevel;
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
-    if (!table.is_deleted(key.stream)) continue;
+    if (!table.is_purged(key.stream)) continue;
     TRY_ASSIGN(id, propose_command(encode_drop_shard(key, permanent), EntryUse::kFreesSpace));
     admission_.dropping(key, id);
     last = id;

@@ -71,8 +71,8 @@ struct DataGroupHooks {
   MembershipReconciler::ClusterMetadata metadata{};
   // Returns a stream's name.
   std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
-  // True if it is certain that the stream was deleted.
-  std::function<bool(StreamId)> is_deleted = [](StreamId /*stream*/) { return false; };
+  // True if it is certain that the stream was purged.
+  std::function<bool(StreamId)> is_purged = [](StreamId /*stream*/) { return false; };
   ConsumerLimits consumer_limits{};
   // See LogMaintenance::Deps::interval.
   std::optional<Duration> purge_interval{};

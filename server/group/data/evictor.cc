@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -24,6 +25,7 @@
 #include "server/base/stream_validation.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/disk_limit.h"
+#include "server/group/router.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/stream_config.h"
@@ -32,6 +34,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
+#include "storage/text/cluster_settings.h"
 
 namespace lignum::server {
 
@@ -50,6 +53,18 @@ std::vector<StreamId> internal_streams_of(const net::RoutingTable* table) {
     if (const net::StreamRoute* const stream = table->find(name)) streams.push_back(stream->id);
   }
   return streams;
+}
+
+// Returns the minimum age for an eviction; -1 for never. A user who deletes a stream gives up all
+// its records, but a compacted stream cannot be trimmed.
+std::int64_t eviction_age_ms(const net::StreamRoute* stream) {
+  if (stream == nullptr) return -1;
+  return stream->is_deleted() && !is_compacted(*stream) ? 0 : stream->evict_after_ms;
+}
+
+std::uint64_t accepted_limit(const Router& router) {
+  const auto confirmed = disk_min_of(router.documents()->setting(kDiskMinSetting));
+  return std::min(router.accepted_disk_limit(), confirmed.value_or(UINT64_MAX));
 }
 
 // Returns 0 while the replica knows of no leader.
@@ -112,7 +127,8 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
     if (!forecast_steps_ && now.monotonic >= next_forecast_) {
       // A replica that lags cannot tell when nothing is left to offload.
       const bool offloads_first = !lags && !deps_.state.tier().sublists().empty();
-      begin_forecast(now, lags, offloads_first ? Means::kOffloading : Means::kBoth);
+      begin_forecast(now, lags,
+                     {.remedy = offloads_first ? Remedy::kOffload : remedy_after_offloading(lags)});
     }
     request_space(now.monotonic);
     deps_.maintenance.hurry(snapshot_file_needed_, now.monotonic);
@@ -151,14 +167,27 @@ bool Evictor::counts_despite_lag(MonotonicTime now, bool starts_known) const {
   return starts_known && now >= std::max(full_since_, answered) + kStallMax;
 }
 
+// Deleted streams hold up the evictions of the whole node until they are empty. A replica that lags
+// or has no leader could do that for long, so it counts on all evictions at once.
+Remedy Evictor::remedy_after_offloading(bool lags) const {
+  const auto table = deps_.router.table();
+  const bool may_have_deleted = table != nullptr && table->deleted_id_sum() != 0;
+  return may_have_deleted && !lags && deps_.replica.core().leader() ? Remedy::kDeletedStreams
+                                                                    : Remedy::kEviction;
+}
+
 void Evictor::begin_forecast(const Now& now, bool lags, Means means) {
-  if (means == Means::kBoth) wanted_offload_.reset();
+  if (means.remedy != Remedy::kOffload && means.offloading_works) wanted_offload_.reset();
   const auto table = deps_.router.table();
   if (table == nullptr) return;
+  deps_.limit.set_accepted(accepted_limit(deps_.router));
+  const bool offloads = means.offloading_works && means.remedy != Remedy::kDeletedStreams;
   forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) -> std::optional<WallTime> {
     if (uses_tier(*table, key))
-      return means == Means::kEviction ? WallTime::min() : offloadable_until(*table, key, lags);
-    return means == Means::kOffloading ? std::nullopt : evictable_until(*table, key.stream, now);
+      return offloads ? offloadable_until(*table, key, lags) : WallTime::min();
+    const Remedy needed =
+        table->is_deleted(key.stream) ? Remedy::kDeletedStreams : Remedy::kEviction;
+    return means.remedy < needed ? std::nullopt : evictable_until(*table, key.stream, now);
   });
   next_means_ = means;
   if (deps_.router.feature_level() >= kEvictionEpochLevel) next_forecast_epoch_ = table->epoch();
@@ -171,18 +200,24 @@ void Evictor::continue_forecast() {
   if (!forecast) return deps_.env.post(lifetime_.guard([this] { continue_forecast(); }));
   forecast_steps_ = nullptr;
   const MonotonicTime now = deps_.env.now().monotonic;
-  const bool offload_only = next_means_ == Means::kOffloading;
-  if (offload_only && forecast->steps.empty())
-    return begin_forecast(deps_.env.now(), false, Means::kBoth);
-  if (offload_only && has_offloading_stalled(forecast->steps.front().horizon, now))
-    return begin_forecast(deps_.env.now(), false, Means::kEviction);
+  const Remedy remedy = next_means_.remedy;
+  const bool is_used_up = forecast->steps.empty();
+  if (remedy == Remedy::kOffload &&
+      (is_used_up || has_offloading_stalled(forecast->steps.front().horizon, now))) {
+    return begin_forecast(
+        deps_.env.now(), false,
+        {.remedy = remedy_after_offloading(false), .offloading_works = is_used_up});
+  }
+  if (remedy == Remedy::kDeletedStreams && is_used_up)
+    return begin_forecast(deps_.env.now(), false,
+                          {.offloading_works = next_means_.offloading_works});
   // An operator who allows more evictions must not wait for minutes while the disk fills.
   constexpr Duration kPauseMax = 30 * kSecond;
   next_forecast_ =
       now + std::min(static_cast<std::int64_t>(forecast->cost) * kPausePerCost, kPauseMax);
   forecast_epoch_ = next_forecast_epoch_;
   snapshot_file_needed_ = forecast->snapshot_file;
-  deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now, offload_only);
+  deps_.limit.report_forecast(deps_.replica.group(), *std::move(forecast), now, remedy);
 }
 
 void Evictor::reset_forecast() {
@@ -219,13 +254,13 @@ bool Evictor::has_offloading_stalled(WallTime oldest, MonotonicTime now) {
 
 std::optional<WallTime> Evictor::evictable_until(const net::RoutingTable& table, StreamId stream,
                                                  const Now& now) const {
-  const net::StreamRoute* const route = table.find(stream);
+  const std::int64_t age_ms = eviction_age_ms(table.find(stream));
   // Eviction needs the user's consent (invariant E8), so an unknown stream is protected.
-  if (route == nullptr || route->evict_after_ms < 0) return std::nullopt;
+  if (age_ms < 0) return std::nullopt;
   // Age notes trail the appends by up to a minute. A stream without a minimum age must not wait for
   // them while the disk fills.
-  if (route->evict_after_ms == 0) return WallTime::max();
-  return deps_.ages.appended_before(route->evict_after_ms, now).value_or(WallTime::min());
+  if (age_ms == 0) return WallTime::max();
+  return deps_.ages.appended_before(age_ms, now).value_or(WallTime::min());
 }
 
 bool Evictor::uses_tier(const net::RoutingTable& table, ShardKey key) const {
@@ -256,23 +291,29 @@ void Evictor::request_space(MonotonicTime now) {
   const Replica& replica = deps_.replica;
   const ReplicaId self = replica.core().self();
   const auto leader = replica.admitting() ? std::optional(self) : replica.core().leader();
-  if (const auto horizon = deps_.limit.offload_horizon(replica.group())) {
+  if (const auto horizon = deps_.limit.horizon(replica.group(), Remedy::kOffload)) {
     if (!wanted_offload_)
       wanted_offload_ = {.since = now, .term = led_term(replica), .progress = offload_progress()};
     wanted_offload_->horizon = std::max(wanted_offload_->horizon, *horizon);
   }
-  const std::pair horizons(deps_.limit.horizon(replica.group()).value_or(WallTime()),
-                           wanted_offload_ ? wanted_offload_->horizon : WallTime());
+  const WallTime offload = wanted_offload_ ? wanted_offload_->horizon : WallTime();
+  const WallTime deleted =
+      deps_.limit.horizon(replica.group(), Remedy::kDeletedStreams).value_or(WallTime());
+  const WallTime evict = deps_.limit.horizon(replica.group()).value_or(WallTime());
+  const std::array horizons = {offload, deleted, evict};
   // The wait above also runs without a leader, because it holds up the node's other groups.
-  if (!leader || horizons == std::pair(WallTime(), WallTime())) return;
+  if (!leader || horizons == decltype(requested_){}) return;
   if (horizons == requested_ && now < requested_at_ + kRepeat) return;
   requested_ = horizons;
   requested_at_ = now;
+  const bool sends_limit = deps_.router.feature_level() >= kAcceptedLimitLevel;
   const net::EvictionRequest request{.from = self,
                                      .to = *leader,
-                                     .horizon = horizons.first,
+                                     .horizon = evict,
                                      .epoch = forecast_epoch_,
-                                     .offload_horizon = horizons.second};
+                                     .offload_horizon = offload,
+                                     .deleted_horizon = deleted,
+                                     .disk_limit = sends_limit ? deps_.limit.limit() : 0};
   if (*leader == self) return receive(request);
   // The leader knows this message, because no stream is evictable until all nodes are upgraded.
   deps_.env.send({.group = replica.group(), .incarnation = replica.incarnation(), .body = request});
@@ -291,6 +332,8 @@ void Evictor::receive(const net::EvictionRequest& request) {
                .horizon = request.horizon,
                .epoch = request.epoch,
                .offload_horizon = request.offload_horizon,
+               .deleted_horizon = request.deleted_horizon,
+               .disk_limit = request.disk_limit,
                .deadline = now + kPassMax};
   continue_pass(now);
   replica.wake_by(now + kTick);
@@ -309,12 +352,11 @@ void Evictor::note_loosened_policies() {
   // The requester may have a table between these two, with a stricter policy than either.
   const bool missed_tables = table->epoch() != older->epoch().next();
   for (const StreamId id : table->changed_since(*older)) {
-    const net::StreamRoute* const before = older->find(id);
-    const net::StreamRoute* const after = table->find(id);
-    if (after == nullptr || after->evict_after_ms < 0) {
+    const std::int64_t before = eviction_age_ms(older->find(id));
+    const std::int64_t after = eviction_age_ms(table->find(id));
+    if (after < 0) {
       loosened_at_.erase(id);
-    } else if (missed_tables || before == nullptr || before->evict_after_ms < 0 ||
-               after->evict_after_ms < before->evict_after_ms) {
+    } else if (missed_tables || before < 0 || after < before) {
       loosened_at_[id] = table->epoch();
     }
     if (loosened_at_.size() > kLoosenedStreamsMax) {
@@ -342,6 +384,12 @@ void Evictor::continue_pass(MonotonicTime now) {
   deps_.when_current(lifetime_.guard([this] { trim_shards(); }));
 }
 
+// The requester checks its limit too, but may have just started with old metadata.
+void Evictor::Pass::check_limit(std::uint64_t accepted) {
+  if (disk_limit != 0 && DiskLimit::is_far_below(disk_limit, accepted))
+    horizon = deleted_horizon = WallTime();
+}
+
 void Evictor::trim_shards() {
   const Replica& replica = deps_.replica;
   const Now now = deps_.env.now();
@@ -352,17 +400,20 @@ void Evictor::trim_shards() {
   // The state does not show trims that are in flight, so they would be proposed again.
   const LogId applied = replica.applied();
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
-  const WallTime horizon = pass_->horizon;
-  const NodeId requester = pass_->requester;
-  const Epoch epoch = pass_->epoch;
-  const WallTime offload_horizon = std::max(horizon, pass_->offload_horizon);
   note_loosened_policies();
   const auto table = table_;
+  pass_->check_limit(accepted_limit(deps_.router));
+  const WallTime live_horizon = pass_->horizon;
+  const WallTime deleted_horizon = std::max(live_horizon, pass_->deleted_horizon);
+  const NodeId requester = pass_->requester;
+  const Epoch epoch = pass_->epoch;
+  const WallTime offload_horizon = std::max(live_horizon, pass_->offload_horizon);
   const auto& shards = deps_.state.shards();
   storage::FooterSet footers = std::exchange(pass_->footers, {});
   auto each = shards.lower_bound(pass_->next);
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
     const auto& [key, shard] = *each;
+    const WallTime horizon = table->is_deleted(key.stream) ? deleted_horizon : live_horizon;
     bool is_done = true;
     if (uses_tier(*table, key)) {
       is_done = offload_shard(*table, key, offload_horizon, footers);
@@ -451,6 +502,7 @@ void Evictor::trim_older_sections(ShardKey key, const Shard& shard) const {
   // The account makes the other group treat this trim as an eviction, which it refuses for
   // offloaded records.
   call.request.set_account(std::string(kEvictionAccount));
+  call.request.set_include_deleted(true);
   call.shard = whole;
   // The reply is not needed: while the node is above its limit, the next pass asks again.
   call.done = [](const net::CallResult& /*result*/) {};

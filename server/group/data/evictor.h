@@ -6,13 +6,13 @@
 // The horizon is the append time up to which records are to be evicted. The cleaner frees trimmed
 // records once two snapshot files include the trim.
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
-#include <utility>
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
@@ -40,8 +40,8 @@ namespace lignum::server {
 // eviction policies: it confirms that its cluster metadata is current, skips the streams that are
 // never evicted, and keeps the records that are below their stream's minimum age in confirmed time.
 // It never trims a tiered stream, but offloads its published records early. That loses nothing, so
-// a replica first forecasts only offloading, and counts on evictions once that can free no more,
-// or has stalled.
+// a replica first forecasts only offloading. Once that can free no more, or has stalled, it counts
+// on the records of deleted streams, whatever their policy, and only then on those of the others.
 //
 // Owned by a DataGroup; called on its reactor.
 class Evictor {
@@ -96,6 +96,8 @@ class Evictor {
     WallTime horizon{};
     Epoch epoch{};
     WallTime offload_horizon{};
+    WallTime deleted_horizon{};
+    std::uint64_t disk_limit = 0;
     MonotonicTime deadline{};
     // The shard with which the pass continues.
     ShardKey next{};
@@ -103,6 +105,9 @@ class Evictor {
     MonotonicTime confirm_at{};
     // The footers that were loaded for the shard `next`.
     storage::FooterSet footers{};
+
+    // Lets the pass only offload if `disk_limit` is far below the `accepted` one.
+    void check_limit(std::uint64_t accepted);
   };
 
   // An early offload that this replica is asking for.
@@ -116,13 +121,19 @@ class Evictor {
     bool has_stalled = false;
   };
   // What a forecast counts on to free space.
-  enum class Means : std::uint8_t { kOffloading, kEviction, kBoth };
+  struct Means {
+    Remedy remedy = Remedy::kEviction;
+    // If false, the forecast counts on no offload.
+    bool offloading_works = true;
+  };
 
   // Gives the log its policy. Returns true if the node is above its limit.
   bool report_usage(const DiskLimit::Usage& usage, MonotonicTime now);
   void watch_limit(const Now& now, bool starts_known);
   void begin_forecast(const Now& now, bool lags, Means means);
   void continue_forecast();
+  // Returns what to try when offloading is of no use.
+  [[nodiscard]] Remedy remedy_after_offloading(bool lags) const;
   // Abandons a forecast in progress, and makes the next one due at once.
   void reset_forecast();
   // Returns a number that changes whenever this replica applies an offload.
@@ -167,7 +178,7 @@ class Evictor {
   // The forecast in progress, if any, and the values that it gives to the members of the last.
   storage::ForecastSteps forecast_steps_;
   Epoch next_forecast_epoch_;
-  Means next_means_ = Means::kBoth;
+  Means next_means_;
   // SpaceForecast::snapshot_file of the last forecast; 0 if the cleaner has nothing to free.
   Index snapshot_file_needed_;
   // The routing table of the last forecast; 0 at feature level 1.
@@ -177,8 +188,8 @@ class Evictor {
   std::shared_ptr<const net::RoutingTable> table_;
   // The last table in which each stream's eviction policy may have become looser.
   std::map<StreamId, Epoch> loosened_at_;
-  // The last horizons that this replica has requested for eviction and offloading, and when.
-  std::pair<WallTime, WallTime> requested_;
+  // The last horizons that this replica has requested, indexed by Remedy, and when.
+  std::array<WallTime, 3> requested_{};
   MonotonicTime requested_at_;
   std::optional<Pass> pass_;
   bool loading_footer_ = false;

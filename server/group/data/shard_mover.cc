@@ -182,7 +182,7 @@ bool ShardMover::step(ShardKey stored, const Shard& section) {
   const net::StreamRoute* const stream = table->find(shard);
   if (stream == nullptr) {
     // The section may have been opened after its stream was deleted.
-    if (table->is_deleted(shard.stream)) deps_.reconcile();
+    if (table->is_purged(shard.stream)) deps_.reconcile();
     return table->too_old_for(shard.stream);
   }
   const std::uint32_t number = net::section_of(stored);

@@ -204,6 +204,7 @@ ShardReader::ShardReader(Replica& replica, Env& env, const ShardState& state, co
                          BoundsOf bounds_of, std::function<bool(StreamId)> is_compacted)
     : replica_(replica),
       env_(env),
+      router_(router),
       bounds_of_(std::move(bounds_of)),
       is_compacted_(std::move(is_compacted)),
       tier_({.group = replica.group(),
@@ -911,10 +912,20 @@ void ShardReader::wake_canceled(std::span<const ShardKey> shards) {
   pacer_.resume_canceled();
 }
 
+void ShardReader::end_waits_of_deleted_streams(MonotonicTime now) {
+  const auto table = router_.table();
+  if (table == nullptr || table->deleted_id_sum() == 0) return;
+  for (auto& [shard, reads] : parked_) {
+    if (!table->is_deleted(shard.stream)) continue;
+    for (ParkedRead& read : reads) read.request.deadline = earliest_deadline_ = now;
+  }
+}
+
 std::optional<MonotonicTime> ShardReader::on_timer(const Now& now) {
   if (next_cancel_scan_ <= now.monotonic) {
     next_cancel_scan_ = now.monotonic + kCancelScanSpacing;
     wake_canceled(parked_shards());
+    end_waits_of_deleted_streams(now.monotonic);
     // A user with a long queue of searches must not pin the whole cache.
     for (const auto& [ticket, queued] : queued_searches_) {
       if (queued->pinned_until <= now.monotonic) queued->awaited.reset();

@@ -136,8 +136,8 @@ class ShardReader {
   void on_bounds_changed(ShardKey shard);
   // A snapshot has replaced the state. Checks all parked reads again.
   void on_restored();
-  // Replies to parked reads that are canceled or past their deadline. Returns when to call
-  // on_timer() next, or nullopt if nothing is scheduled.
+  // Replies to parked reads that are canceled, past their deadline, or of a deleted stream. Returns
+  // when to call on_timer() next, or nullopt if nothing is scheduled.
   std::optional<MonotonicTime> on_timer(const Now& now);
   // Replies to all parked reads and waiting searches.
   void stop();
@@ -238,8 +238,12 @@ class ShardReader {
   void wake(ShardKey shard, const std::function<bool(const ReadRequest&)>& selects);
   void try_advance_closed_time(const Now& now);
 
+  // A deletion leaves no trace in the log. The readers learn of it with their next request.
+  void end_waits_of_deleted_streams(MonotonicTime now);
+
   Replica& replica_;
   Env& env_;
+  const Router& router_;
   BoundsOf bounds_of_;
   std::function<bool(StreamId)> is_compacted_;
   // The applied state has everything that was committed before this time.

@@ -185,10 +185,10 @@ DataGroupHooks HostedGroup::hooks() {
                 const net::StreamRoute* const route = table ? table->find(stream) : nullptr;
                 return route == nullptr ? fmt::format("stream {}", stream.value()) : route->name;
               },
-          .is_deleted =
+          .is_purged =
               [&router](StreamId stream) {
                 const auto table = router.table();
-                return table && table->is_deleted(stream);
+                return table && table->is_purged(stream);
               },
           .consumer_limits = shared_.host.consumer_limits,
           .purge_interval = shared_.host.purge_interval};

@@ -180,9 +180,9 @@ struct Gathered {
 // decide which records are deleted. Stricter settings free the disk, and more generous ones
 // cannot wait either, because the records that they protect would be gone by then.
 // A retry changes nothing here, but has yet to reach a data group that was waiting for space.
-bool may_use_reserve(const net::StreamSettings& settings, const net::StreamRoute& current,
-                     const net::StreamRoute& updated) {
-  const bool sets_limit = settings.retention_ms || settings.retention_bytes ||
+bool may_use_reserve(const net::StreamSettings& settings, bool has_pending_limit,
+                     const net::StreamRoute& current, const net::StreamRoute& updated) {
+  const bool sets_limit = has_pending_limit || settings.retention_ms || settings.retention_bytes ||
                           settings.config.contains(kRetentionMs) ||
                           settings.config.contains(kRetentionBytes);
   return !settings.shards && (sets_limit || affects_deletion(current, updated));
@@ -336,6 +336,7 @@ void MetaGroup::when_current(MonotonicTime deadline, ReadWaiters::Callback use) 
 
 void MetaGroup::publish() {
   router_.set_producers_end(state_->next_producer());
+  router_.set_accepted_disk_limit(state_->accepted_disk_limit());
   router_.set_token_state(state_->token_state(cluster_key_));
   router_.set_users(state_->users().table());
   router_.set_rules(state_->rules().table());
@@ -360,6 +361,7 @@ std::optional<MonotonicTime> MetaGroup::on_timer(const Now& now) {
   group_reader().expire_pages(now.monotonic);
   record_token(now);
   report_unavailable(now);
+  deleter_.on_tick(now, replica_.admitting());
   if (hello_unrecorded_ && replica_.admitting()) note_nodes_again();
   std::optional<MonotonicTime> next = sizes_.on_timer(now, [this](StreamId id) {
     const net::StreamRoute* const stream = state_->table()->find(id);
@@ -590,7 +592,8 @@ void MetaGroup::settle_shards(const net::StreamRoute& stream, MonotonicTime dead
 }
 
 void MetaGroup::change_stream(const std::string& name, net::StreamSettings settings,
-                              MonotonicTime deadline, Reply<net::StreamRoute> reply) {
+                              MonotonicTime deadline, Reply<net::StreamRoute> reply,
+                              const std::optional<net::PendingDeletion>& pending) {
   if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
   const auto table = state_->table();
   EntryUse use = EntryUse::kTakesSpace;
@@ -601,14 +604,15 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
     const auto updated = update_stream(*current, settings);
     const auto applies = updated ? check_retention_applies(*updated, settings) : Result<void>();
     if (!applies) return reply(refuse(applies.error()));
-    if (updated && may_use_reserve(settings, *current, *updated)) use = EntryUse::kFreesSpace;
+    if (updated && may_use_reserve(settings, pending.has_value(), *current, *updated))
+      use = EntryUse::kFreesSpace;
     if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }
   auto allowed = check_divert_level(router_, settings);
   if (allowed && settings.local_retention_ms && !was_tiered) allowed = check_can_tier();
   if (!allowed) return reply(refuse(allowed.error()));
   execute(
-      encode_change_stream(name, settings, shard_layout(router_)), deadline,
+      encode_change_stream(name, settings, shard_layout(router_), pending), deadline,
       [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));
@@ -620,42 +624,25 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
       use);
 }
 
-void MetaGroup::delete_stream(const std::string& name, StreamId id, MonotonicTime deadline,
-                              Reply<StreamId> reply) {
-  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (id != StreamId()) {
-    const auto allowed = router_.require_feature_level(kDeleteByIdLevel, "deletion by ID");
-    if (!allowed) return reply(refuse(allowed.error()));
-  }
-  propose(
-      encode_delete_stream(name, id), deadline,
-      [this, deadline,
-       reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
-        if (!outcome) return reply(std::unexpected(outcome.error()));
-        const MetaOutcome& became = state_->last_outcome();
-        if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
-        deletions_.push_back({.stream = std::get<StreamDeleted>(became).id,
-                              .deadline = deadline,
-                              .reply = std::move(reply)});
-        // A round visits every stream, and one Kafka request can delete a thousand. The deletions
-        // that are applied together therefore share a round.
-        if (deletions_.size() > 1) return;
-        env_.post([this, alive = lifetime_.flag()] {
-          if (*alive) finish_deletions();
-        });
-      },
-      EntryUse::kFreesSpace);
-}
-
-void MetaGroup::finish_deletions() {
-  const MonotonicTime deadline =
-      std::ranges::min_element(deletions_, {}, &Deletion::deadline)->deadline;
-  reconcile(deadline, [this, deletions = std::exchange(deletions_, {})](
-                          const std::expected<Done, Refusal>& /*dropped*/) mutable {
-    // Shards whose opening was in flight are found by the next round.
-    reconcile_at(env_.now().monotonic + kReconcileInterval);
-    for (Deletion& deletion : deletions) deletion.reply(deletion.stream);
-  });
+StreamDeleter::Deps MetaGroup::deleter_deps() {
+  return {
+      .env = env_,
+      .router = router_,
+      .state = *state_,
+      .refusal =
+          [this] { return replica_.admitting() ? std::nullopt : std::optional(not_admitting()); },
+      .execute =
+          [this](Payload command, MonotonicTime deadline, Reply<Done> reply) {
+            execute(std::move(command), deadline, std::move(reply), EntryUse::kFreesSpace);
+          },
+      .reconcile =
+          [this](MonotonicTime deadline, Task done) {
+            reconcile(deadline, [this, done = std::move(done)](const auto& /*outcome*/) mutable {
+              // Shards whose opening was in flight are found by the next round.
+              reconcile_at(env_.now().monotonic + kReconcileInterval);
+              done();
+            });
+          }};
 }
 
 void MetaGroup::receive(net::PeerMessage message) {

@@ -32,6 +32,7 @@
 #include "server/group/meta/producer_id_allocator.h"
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/meta/size_retention_messenger.h"
+#include "server/group/meta/stream_deleter.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -180,17 +181,16 @@ class MetaGroup final : public Group {
   void create_stream(const CreateStreamRequest& request, Reply<CreateStreamOutcome> reply);
   // Changes a stream's settings, and replies once its shards have them too. Fails with kNotFound if
   // there is no such stream, or with kInvalidArgument if a setting is invalid. Additional
-  // shards are only planned when the reply is sent.
+  // shards are only planned when the reply is sent. `pending` has limits that take effect later.
   void change_stream(const std::string& name, net::StreamSettings settings, MonotonicTime deadline,
-                     Reply<net::StreamRoute> reply);
+                     Reply<net::StreamRoute> reply,
+                     const std::optional<net::PendingDeletion>& pending = {});
   // As Router::check_can_tier().
   [[nodiscard]] Result<void> check_can_tier() const { return router_.check_can_tier(defaults_); }
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
-  // Deletes a stream and replies with its id. Fails with kNotFound if there is no such stream.
-  // Unless `id` is 0, the stream must also have that ID, and the cluster kDeleteByIdLevel.
-  void delete_stream(const std::string& name, StreamId id, MonotonicTime deadline,
-                     Reply<StreamId> reply);
+  // Returns the object that deletes streams and undoes deletions.
+  [[nodiscard]] StreamDeleter& deleter() { return deleter_; }
   // Adds a node without data to the cluster. A repeated request with the same `incarnation` gets
   // the same node id. If a member with the same address does not respond, the new node replaces it.
   // Groups use the node once its address is known. Fails with kUnsupported if the node does not
@@ -293,8 +293,8 @@ class MetaGroup final : public Group {
   void reconcile(MonotonicTime deadline, Reply<Done> done);
   // Like reconcile(), once the local metadata is confirmed to be current.
   void reconcile_now(MonotonicTime deadline, Reply<Done> done);
-  // Drops the shards of `deletions_` in one round, and then replies.
-  void finish_deletions();
+  // Connects the StreamDeleter to this group.
+  [[nodiscard]] StreamDeleter::Deps deleter_deps();
   // Schedules a round over all streams, or over those that have changed since the last round.
   void reconcile_at(MonotonicTime monotonic);
   void reconcile_changes_at(MonotonicTime monotonic);
@@ -318,6 +318,7 @@ class MetaGroup final : public Group {
   SizeRetentionMessenger sizes_;
   CommandAuditor auditor_;
   ProducerIdAllocator producer_ids_;
+  StreamDeleter deleter_{deleter_deps()};
   MonotonicTime next_placement_;
   bool placing_ = false;
   // Since when this replica knows no leader, and what was logged.
@@ -342,13 +343,6 @@ class MetaGroup final : public Group {
   Router::TablePtr reconciled_;
   bool reconciling_ = false;
   MonotonicTime next_reconcile_;
-  struct Deletion {
-    StreamId stream;
-    MonotonicTime deadline;
-    Reply<StreamId> reply;
-  };
-  // Applied deletions. If there are any, a call of finish_deletions() has been posted.
-  std::vector<Deletion> deletions_;
   // Leader only: when begin() is retried.
   std::optional<MonotonicTime> begin_at_;
   bool begin_failed_ = false;

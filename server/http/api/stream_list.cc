@@ -72,6 +72,7 @@ struct StreamListing {
   bool counters = false;
   bool names = false;
   bool by_size = false;
+  bool deleted = false;
   std::optional<std::string> only;
   std::optional<std::string> match;
   std::uint64_t offset = 0;
@@ -79,7 +80,9 @@ struct StreamListing {
 };
 
 Result<StreamListing> stream_listing_of(const Request& request) {
-  TRY(request.check_parameters({"counters", "names", "only", "match", "sort", "offset", "limit"}));
+  TRY(request.check_parameters(
+      {"counters", "names", "only", "match", "sort", "offset", "limit", "deleted"}));
+  TRY_ASSIGN(deleted, request.flag("deleted"));
   TRY_ASSIGN(counters, request.flag("counters"));
   TRY_ASSIGN(names, request.flag("names"));
   TRY_ASSIGN(offset, request.number("offset"));
@@ -88,15 +91,24 @@ Result<StreamListing> stream_listing_of(const Request& request) {
   if (sort != "name" && sort != "bytes") {
     return fail(Errc::kInvalidArgument, fmt::format("sort: '{}' must be name or bytes", sort));
   }
+  if (deleted && request.parameter("only"))
+    return fail(Errc::kInvalidArgument, "deleted cannot be combined with only");
   if (names && counters)
     return fail(Errc::kInvalidArgument, "names cannot be combined with counters");
   return StreamListing{.counters = counters,
                        .names = names,
                        .by_size = sort == "bytes",
+                       .deleted = deleted,
                        .only = request.parameter("only"),
                        .match = request.parameter("match"),
                        .offset = offset.value_or(0),
                        .limit = limit};
+}
+
+Result<std::vector<StreamDescription>> streams_to_list(const HandlerContext& backend,
+                                                       const StreamListing& listing) {
+  if (listing.only) return streams_called(backend, *listing.only);
+  return listing.deleted ? backend.client.list_deleted_streams() : backend.client.visible_streams();
 }
 
 // Returns a member that lists the streams with a property, and a comma, or nothing if there are
@@ -120,8 +132,7 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
     TRY_ASSIGN(epoch, backend.client.wait_for_change(Epoch(0)));
     body += fmt::format(R"("epoch":{},)", epoch.value());
   }
-  TRY_ASSIGN(streams, listing.only ? streams_called(backend, *listing.only)
-                                   : backend.client.visible_streams());
+  TRY_ASSIGN(streams, streams_to_list(backend, listing));
   std::erase_if(streams, [&listing](const StreamDescription& stream) {
     return listing.match && !(pace_patterns({&*listing.match, 1}, stream.name) &&
                               pattern_selects(*listing.match, stream));

@@ -22,6 +22,7 @@
 #include "server/http/routes.h"
 #include "server/process/access_log.h"
 #include "storage/parse/line_parser.h"
+#include "storage/text/units.h"
 
 namespace lignum::server::http {
 
@@ -37,6 +38,10 @@ json::object described(const StreamDescription& stream) {
   for (const auto& shard : stream.shards) shards.push_back(json_shard(shard));
   out["shards"] = std::move(shards);
   return out;
+}
+
+json::object json_deleted(const DeletedStream& stream) {
+  return {{"name", stream.name}, {"due", rfc3339(stream.purged_at, Zone::kUtc)}};
 }
 
 // Reads the body of PUT into StreamOptions, or that of PATCH into StreamChanges.
@@ -88,20 +93,39 @@ HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange) {
 }
 
 HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
-  TRY(exchange.request().check_parameters({}));
+  TRY(exchange.request().check_parameters({"now"}));
+  TRY_ASSIGN(now, exchange.request().flag("now"));
   TRY_ASSIGN(body, admin_body(backend, exchange));
   StreamChanges changes;
+  changes.now = now;
   TRY(take_settings(body.root().get_object(), changes));
   TRY_ASSIGN(stream, backend.client.change_stream(exchange.request().path.at(2), changes));
   return admin_reply(json_stream(stream));
 }
 
 HandlerResult delete_stream(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({"now"}));
+  TRY_ASSIGN(now, exchange.request().flag("now"));
+  const std::string& name = exchange.request().path.at(2);
+  TRY_ASSIGN(deleted, backend.client.request_deletion(name, {.now = now}));
+  backend.streams.forget(name);
+  return admin_reply(deleted ? json_deleted(*deleted) : json::object());
+}
+
+HandlerResult preview_deletion(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   const std::string& name = exchange.request().path.at(2);
-  TRY(backend.client.delete_stream(name));
-  backend.streams.forget(name);
-  return admin_reply({});
+  TRY_ASSIGN(deleted, backend.client.request_deletion(name, {.dry_run = true}));
+  return admin_reply(deleted ? json_deleted(*deleted) : json::object());
+}
+
+HandlerResult undo_stream(const HandlerContext& backend, Exchange& exchange) {
+  TRY(exchange.request().check_parameters({"replace"}));
+  TRY_ASSIGN(replace, exchange.request().flag("replace"));
+  TRY_ASSIGN(undone, backend.client.undo_stream(exchange.request().path.at(2), replace));
+  json::object out = json_stream(undone.stream);
+  if (const auto& replaced = undone.replaced) out["replaced"] = json_deleted(*replaced);
+  return admin_reply(out);
 }
 
 }  // namespace lignum::server::http

@@ -107,7 +107,8 @@ std::optional<schema::Document::Kind> document_kind_of(std::string_view list) {
 }
 
 const Documents& DocumentSet::of(schema::Document::Kind kind) const {
-  const std::array kinds = {policies.get(), searches.get(), ingest_rules.get(), markers.get()};
+  const std::array kinds = {policies.get(), searches.get(), ingest_rules.get(), markers.get(),
+                            settings.get()};
   return *kinds.at(static_cast<std::size_t>(kind));
 }
 
@@ -115,6 +116,11 @@ const schema::Document* DocumentSet::find(schema::Document::Kind kind, std::stri
   const Documents& documents = of(kind);
   const auto found = documents.find(id);
   return found == documents.end() ? nullptr : found->second.get();
+}
+
+std::string_view DocumentSet::setting(std::string_view name) const {
+  const schema::Document* const found = find(schema::Document::SETTING, name);
+  return found == nullptr ? std::string_view() : found->value();
 }
 
 std::string document_id(const schema::Document& document) {
@@ -240,7 +246,8 @@ std::shared_ptr<const DocumentSet> DocumentTable::table() const {
       DocumentSet{.policies = copies_[schema::Document::POLICY],
                   .searches = copies_[schema::Document::SEARCH],
                   .ingest_rules = copies_[schema::Document::INGEST_RULE],
-                  .markers = copies_[schema::Document::MARKER]});
+                  .markers = copies_[schema::Document::MARKER],
+                  .settings = copies_[schema::Document::SETTING]});
   return table_;
 }
 

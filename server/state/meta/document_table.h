@@ -1,7 +1,7 @@
 #pragma once
 
-// Stream policies, saved searches, ingest rules, and the markers with which `logctl apply` records
-// the set that an object belongs to (docs/design/0056-teams.md).
+// Stream policies, saved searches, ingest rules, cluster settings, and the markers with which
+// `logctl apply` records the set that an object belongs to (docs/design/0056-teams.md).
 //
 // Part of the cluster metadata (meta_state.h) and changed only by its commands. The table checks
 // what concurrent requests could violate together: the limits, and that a document has not changed
@@ -41,11 +41,12 @@ struct DocumentKindInfo {
   std::size_t count_max = 0;
 };
 // Indexed by schema::Document::Kind.
-inline constexpr std::array<DocumentKindInfo, 4> kDocumentKinds = {
+inline constexpr std::array<DocumentKindInfo, 5> kDocumentKinds = {
     {{.list = "policies", .noun = "policy", .count_max = 1000},
      {.list = "searches", .noun = "search", .count_max = 2000},
      {.list = "ingest_rules", .noun = "ingest rule", .count_max = 100},
-     {.list = "markers", .noun = "marker", .count_max = 10'000}}};
+     {.list = "markers", .noun = "marker", .count_max = 10'000},
+     {.list = "settings", .noun = "setting", .count_max = 100}}};
 
 // `kind` must be valid.
 [[nodiscard]] inline const DocumentKindInfo& info_of(schema::Document::Kind kind) {
@@ -64,11 +65,14 @@ struct DocumentSet {
   std::shared_ptr<const Documents> searches = std::make_shared<const Documents>();
   std::shared_ptr<const Documents> ingest_rules = std::make_shared<const Documents>();
   std::shared_ptr<const Documents> markers = std::make_shared<const Documents>();
+  std::shared_ptr<const Documents> settings = std::make_shared<const Documents>();
 
   [[nodiscard]] const Documents& of(schema::Document::Kind kind) const;
   // Returns null if there is no such document.
   [[nodiscard]] const schema::Document* find(schema::Document::Kind kind,
                                              std::string_view id) const;
+  // Returns the value of a cluster setting (storage/text/cluster_settings.h); empty if it has none.
+  [[nodiscard]] std::string_view setting(std::string_view name) const;
 };
 
 // Returns OWNER/NAME, or the name of a document without an owner.

@@ -141,18 +141,37 @@ Payload encode_create_stream(const std::string& name, const net::StreamSettings&
 }
 
 Payload encode_change_stream(const std::string& name, const net::StreamSettings& settings,
-                             ShardLayout layout) {
+                             ShardLayout layout,
+                             const std::optional<net::PendingDeletion>& pending) {
   schema::MetaCommand out;
   out.mutable_change_stream()->set_name(name);
+  if (pending) net::encode_pending(*pending, *out.mutable_change_stream()->mutable_pending());
   out.mutable_change_stream()->set_distinct_groups(layout == ShardLayout::kConsecutive);
   net::encode_settings(settings, *out.mutable_change_stream());
   return payload_of(out);
 }
 
-Payload encode_delete_stream(std::string_view name, StreamId id) {
+Payload encode_delete_stream(std::string_view name, StreamId id,
+                             const std::optional<net::PendingDeletion>& pending) {
   schema::MetaCommand out;
   out.mutable_delete_stream()->set_name(name.data(), name.size());
   out.mutable_delete_stream()->set_id(id.value());
+  if (pending) net::encode_pending(*pending, *out.mutable_delete_stream()->mutable_pending());
+  return payload_of(out);
+}
+
+Payload encode_undo_stream(std::string_view name,
+                           const std::optional<net::PendingDeletion>& replace) {
+  schema::MetaCommand out;
+  out.mutable_undo_stream()->set_name(name.data(), name.size());
+  if (replace) net::encode_pending(*replace, *out.mutable_undo_stream()->mutable_replace());
+  return payload_of(out);
+}
+
+Payload encode_end_pending(StreamId id, WallTime due) {
+  schema::MetaCommand out;
+  out.mutable_end_pending()->set_stream(id.value());
+  out.mutable_end_pending()->set_due_us(to_micros(due));
   return payload_of(out);
 }
 
@@ -212,6 +231,7 @@ std::string MetaState::cluster_record() const {
   record.set_next_stream(next_stream_.value());
   record.set_next_producer(next_producer_.value());
   record.set_recovery(recovery_);
+  record.set_accepted_disk_limit(accepted_disk_limit_);
   record.set_next_node(map_.next_node().value());
   for (const std::string& key : cluster_keys_) record.add_cluster_keys(key);
   for (const std::string& founder : founders_) record.add_founders(founder);
@@ -311,6 +331,7 @@ Result<void> MetaState::restore_cluster(std::string_view value) {
   next_stream_ = StreamId(record.next_stream());
   next_producer_ = ProducerId(record.next_producer());
   recovery_ = record.recovery();
+  accepted_disk_limit_ = record.accepted_disk_limit();
   cluster_keys_.assign(record.cluster_keys().begin(), record.cluster_keys().end());
   founders_.assign(record.founders().begin(), record.founders().end());
   std::vector<net::NodeRoute> nodes;
@@ -344,7 +365,9 @@ Result<void> MetaState::restore_group(GroupId group, std::string_view value) {
 
 Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
   schema::StreamRecord record;
-  if (!parse_proto(record, value) || !check_stream_name(record.name()) ||
+  if (!parse_proto(record, value) || !check_stream_name(net::original_name(record.name())) ||
+      (net::is_deleted_name(record.name()) &&
+       (net::id_in_deleted_name(record.name()) != id || !record.has_pending())) ||
       !check_shard_count(static_cast<std::uint32_t>(record.shard_groups_size()))) {
     return fail(Errc::kCorrupt, fmt::format("the record of stream {} cannot be read", id.value()));
   }
@@ -363,7 +386,8 @@ Result<void> MetaState::restore_stream(StreamId id, std::string_view value) {
   for (const std::uint32_t group : record.shard_groups()) stream.shards.emplace_back(group);
   TRY(decode_moved(record, stream));
   TRY(decode_growths(record, stream));
-  shards_by_creator_[stream.creator] += stream.target_shards();
+  add_to_quota(stream);
+  if (stream.pending) pending_streams_.insert(id);
   streams_.emplace(id, std::move(stream));
   table_ = nullptr;
   return {};

@@ -85,12 +85,13 @@ MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
   return applied ? std::move(outcome) : MetaOutcome(applied.error());
 }
 
-Result<void> apply_draining(const schema::SetDraining& command, ClusterMap& map) {
-  return map.set_draining(NodeId(command.node()), command.draining());
-}
-
-Result<void> apply_cordon(const schema::SetCordoned& command, ClusterMap& map) {
-  return map.set_cordoned(NodeId(command.node()), command.cordoned());
+Result<void> change_node(const schema::MetaCommand& command, ClusterMap& map) {
+  if (command.has_remove_node()) return map.remove_node(NodeId(command.remove_node().node()));
+  if (command.has_set_address()) return map.set_address(node_from_command(command.set_address()));
+  if (command.has_set_draining())
+    return map.set_draining(NodeId(command.set_draining().node()),
+                            command.set_draining().draining());
+  return map.set_cordoned(NodeId(command.set_cordoned().node()), command.set_cordoned().cordoned());
 }
 
 MetaOutcome apply_growth(const schema::GrowStream& command, MetaState& state) {
@@ -174,13 +175,11 @@ Result<void> MetaState::note_recovery(const Entry& entry) {
 // A forming cluster may turn out to be the second one, so it must not acknowledge anything. All
 // other data depends on a stream or a user.
 MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now) {
-  if (!founders_.empty() && (command.has_create_stream() || command.has_add_user())) {
+  if (!founders_.empty() && (command.has_create_stream() || command.has_add_user()))
     return forming_error(founders_);
-  }
   switch (command.body_case()) {
     case schema::MetaCommand::kCompleteBootstrap:
-      founders_.clear();
-      return map_changed({});
+      return complete_bootstrap();
     case schema::MetaCommand::kAddAuditEvents:
     case schema::MetaCommand::kAuditCopied:
       return outcome_or_error(audit_.apply(command, now), AuditChanged{});
@@ -193,23 +192,26 @@ MetaOutcome MetaState::execute(const schema::MetaCommand& command, WallTime now)
     case schema::MetaCommand::kNoteGrowth:
       return apply_growth(command.note_growth(), *this);
     case schema::MetaCommand::kDeleteStream:
-      return delete_stream(command.delete_stream().name(), StreamId(command.delete_stream().id()));
+      return delete_stream(command.delete_stream());
+    case schema::MetaCommand::kUndoStream:
+      return undo_stream(command.undo_stream());
+    case schema::MetaCommand::kEndPending:
+      return end_pending(command.end_pending());
     case schema::MetaCommand::kAllocateProducers:
       return allocate_producers(command.allocate_producers().count());
     case schema::MetaCommand::kAddNode:
       return add_node(command.add_node());
     case schema::MetaCommand::kRemoveNode:
-      return map_changed(map_.remove_node(NodeId(command.remove_node().node())));
     case schema::MetaCommand::kSetAddress:
-      return map_changed(map_.set_address(node_from_command(command.set_address())));
     case schema::MetaCommand::kSetDraining:
-      return map_changed(apply_draining(command.set_draining(), map_));
     case schema::MetaCommand::kSetCordoned:
-      return map_changed(apply_cordon(command.set_cordoned(), map_));
+      return map_changed(change_node(command, map_));
     case schema::MetaCommand::kSetReplicas:
       return set_replicas(command.set_replicas());
     case schema::MetaCommand::kAddGroups:
       return add_groups(command.add_groups());
+    case schema::MetaCommand::kAcceptDiskLimit:
+      return accept_disk_limit(command.accept_disk_limit());
     case schema::MetaCommand::kSetToken:
       return set_token(command.set_token());
     case schema::MetaCommand::kRaiseFeatureLevel:
@@ -290,8 +292,9 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   }
   if (streams_.size() >= kStreamsMax) {
     // Not kOverloaded: clients would retry, and hold up their records for other streams.
-    return Error(Errc::kInvalidArgument,
-                 fmt::format("stream limit reached ({} streams); delete some", streams_.size()));
+    return Error(
+        Errc::kInvalidArgument,
+        fmt::format("stream limit reached ({} streams); delete some with --now", streams_.size()));
   }
   if (auto checked = check_shard_quota(command.creator(), command.shards()); !checked) {
     return checked.error();
@@ -303,38 +306,44 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   new_stream->created = now;
   new_stream->creator = command.creator();
   new_stream->from_kafka = command.from_kafka();
-  shards_by_creator_[command.creator()] += command.shards();
+  add_to_quota(*new_stream);
   streams_.emplace(id, *std::move(new_stream));
   by_name_.emplace(command.name(), id);
   metadata_changed(id);
   return StreamCreated{.id = id};
 }
 
-Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
+std::optional<std::uint32_t> MetaState::shard_quota(const std::string& creator) const {
   const auto users = users_.table();
   const auto user = users->find(creator);
-  if (user == users->end() || user->second.may(Permission::kAdmin, {})) return {};
+  if (user == users->end() || user->second.may(Permission::kAdmin, {})) return std::nullopt;
+  return user->second.max_shards.value_or(kDefaultMaxShards);
+}
+
+Result<void> MetaState::check_shard_quota(const std::string& creator, std::uint32_t shards) const {
+  const auto limit = shard_quota(creator);
   const auto found = shards_by_creator_.find(creator);
   const std::uint64_t owned_shards = found == shards_by_creator_.end() ? 0 : found->second;
-  const std::uint32_t limit = user->second.max_shards.value_or(kDefaultMaxShards);
-  if (owned_shards + shards <= limit) return {};
+  if (!limit || owned_shards + shards <= *limit) return {};
   // Not kOverloaded, for the same reason as at the stream limit.
   return fail(Errc::kInvalidArgument,
               fmt::format("user '{}' has created {} of at most {} shards, and the stream needs {}; "
                           "delete streams, or raise the limit with: logctl users set {} "
                           "--max-shards N",
-                          creator, owned_shards, limit, shards, creator));
+                          creator, owned_shards, *limit, shards, creator));
 }
 
 MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   const net::StreamRoute* found = find(command.name());
-  if (found == nullptr) {
+  if (found == nullptr || found->is_deleted()) {
     return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", command.name()));
   }
   auto updated = apply_stream_command(*found, net::settings_of(command));
   if (updated && command.has_shards())
     updated = with_shards(*updated, command.shards(), layout_of(command));
   if (!updated) return updated.error();
+  if (command.has_pending())
+    add_pending_limits(*updated, net::decode_pending(command.pending()), found->pending);
   replace_stream(*std::move(updated));
   return StreamChanged{.id = found->id};
 }
@@ -346,7 +355,7 @@ Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream, std::ui
   if (added == 0) return stream;
   TRY(check_shard_quota(stream.creator, added));
   std::uint64_t total_shards = 0;
-  for (const auto& [creator, count] : shards_by_creator_) total_shards += count;
+  for (const auto& [creator, owned] : shards_by_creator_) total_shards += owned;
   return plan_growth(std::move(stream), shards, data_groups_, layout, streams_, total_shards);
 }
 
@@ -362,30 +371,10 @@ Result<void> MetaState::note_growth(StreamId id, const AnnouncedShards& announce
 
 void MetaState::replace_stream(net::StreamRoute stream) {
   net::StreamRoute& old = streams_.at(stream.id);
-  shards_by_creator_[stream.creator] += stream.target_shards() - old.target_shards();
-  metadata_changed(stream.id);
+  remove_from_quota(old);
   old = std::move(stream);
-}
-
-MetaOutcome MetaState::delete_stream(const std::string& name, StreamId required_id) {
-  const net::StreamRoute* stream = find(name);
-  if (stream == nullptr) {
-    return Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
-  }
-  const StreamId id = stream->id;
-  if (required_id != StreamId() && required_id != id) {
-    return Error(Errc::kNotFound,
-                 fmt::format("stream '{}' has another ID than {}, and was not deleted", name,
-                             required_id.value()));
-  }
-  std::uint64_t& owned_shards = shards_by_creator_.at(stream->creator);
-  owned_shards -= stream->target_shards();
-  if (owned_shards == 0) shards_by_creator_.erase(stream->creator);
-  documents_.unmark({.list = "streams", .id = name});
-  by_name_.erase(name);
-  streams_.erase(id);
-  metadata_changed(id);
-  return StreamDeleted{.id = id};
+  add_to_quota(old);
+  metadata_changed(old.id);
 }
 
 Result<void> MetaState::change_moves(const schema::MetaCommand& command, WallTime now) {
@@ -516,6 +505,18 @@ TokenState MetaState::token_state(std::string_view cluster_key) const {
   return cluster_key == cluster_keys_.back() ? TokenState::kCurrent : TokenState::kRetired;
 }
 
+MetaOutcome MetaState::complete_bootstrap() {
+  founders_.clear();
+  return map_changed({});
+}
+
+// The routing table does not have the limit, so its epoch stays.
+MetaOutcome MetaState::accept_disk_limit(std::uint64_t bytes) {
+  accepted_disk_limit_ = bytes;
+  cluster_changed_ = true;
+  return MapChanged{};
+}
+
 MetaOutcome MetaState::set_token(const schema::SetToken& command) {
   const TokenState state = token_state(command.cluster_key());
   if (command.cluster_key().empty() || state == TokenState::kRetired) {
@@ -553,6 +554,9 @@ void MetaState::metadata_changed(StreamId stream) {
   epoch_ = epoch_.next();
   cluster_changed_ = true;
   changed_streams_.insert(stream);
+  pending_streams_.erase(stream);
+  if (const auto found = streams_.find(stream); found != streams_.end() && found->second.pending)
+    pending_streams_.insert(stream);
   if (table_) stale_streams_.insert(stream);
 }
 
@@ -607,6 +611,12 @@ void MetaState::rebuild_for_restore(const ClusterId& cluster, const net::NodeRou
   for (const auto& [id, marker] : *documents->markers) {
     const MarkedObject object = MarkedObject::of(id);
     if (object.list == "streams" && find(object.id) == nullptr) documents_.unmark(object);
+  }
+  // The restore may be meant to repair that very mistake.
+  for (auto& [id, stream] : streams_) {
+    if (!stream.pending || stream.is_deleted()) continue;
+    stream.pending.reset();
+    metadata_changed(id);
   }
   // The new groups have had no recovery.
   recovery_ = 0;

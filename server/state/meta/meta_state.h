@@ -37,6 +37,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -63,12 +64,15 @@
 namespace lignum::schema {
 class ChangeStream;
 class CreateStream;
+class DeleteStream;
+class EndPending;
 class InitCluster;
 class SetToken;
 class AddNode;
 class AddGroups;
 class MetaCommand;
 class SetReplicas;
+class UndoStream;
 }  // namespace lignum::schema
 
 namespace lignum::server {
@@ -107,11 +111,19 @@ struct InitClusterCommand {
                                            const std::string& creator = {}, std::uint64_t pick = 0,
                                            bool from_kafka = false,
                                            ShardLayout layout = ShardLayout::kHashed);
+// `pending` has the limits that take effect later.
 [[nodiscard]] Payload encode_change_stream(const std::string& name,
                                            const net::StreamSettings& settings,
-                                           ShardLayout layout = ShardLayout::kHashed);
-// Unless `id` is 0, the command deletes the stream only if it has that ID.
-[[nodiscard]] Payload encode_delete_stream(std::string_view name, StreamId id = StreamId());
+                                           ShardLayout layout = ShardLayout::kHashed,
+                                           const std::optional<net::PendingDeletion>& pending = {});
+// Unless `id` is 0, the command deletes the stream only if it has that ID. Without `pending`, it
+// also purges the stream.
+[[nodiscard]] Payload encode_delete_stream(std::string_view name, StreamId id = StreamId(),
+                                           const std::optional<net::PendingDeletion>& pending = {});
+// See the messages UndoStream and EndPending in net/proto/commands.proto.
+[[nodiscard]] Payload encode_undo_stream(std::string_view name,
+                                         const std::optional<net::PendingDeletion>& replace = {});
+[[nodiscard]] Payload encode_end_pending(StreamId id, WallTime due);
 // Reserves producer ids for `count` producers; see ProducersAllocated.
 [[nodiscard]] Payload encode_allocate_producers(std::uint32_t count);
 // Adds the node whose data directory is identified by `incarnation`, and assigns it a NodeId.
@@ -153,6 +165,19 @@ struct StreamChanged {
 };
 struct StreamDeleted {
   StreamId id;
+  // Unset if the stream was purged.
+  std::optional<net::PendingDeletion> pending{};
+  // The older deleted streams of its creator that were purged to make room.
+  std::vector<std::string> purged{};
+};
+struct StreamUndone {
+  StreamId id;
+  // False if only pending limits were canceled.
+  bool was_deleted = false;
+  // The stream that had to give up the name; 0 if there was none.
+  StreamId replaced{};
+  // As in StreamDeleted.
+  std::vector<std::string> purged{};
 };
 struct ProducersAllocated {
   // Ids [first, first + count * kIdsPerProducer) are for `count` producers.
@@ -167,9 +192,9 @@ struct MapChanged {};
 struct TokenSet {};
 struct AuditChanged {};
 struct UsersChanged {};
-using MetaOutcome =
-    std::variant<ClusterInitialized, StreamCreated, StreamChanged, StreamDeleted, AuditChanged,
-                 ProducersAllocated, NodeAdded, MapChanged, TokenSet, UsersChanged, Error>;
+using MetaOutcome = std::variant<ClusterInitialized, StreamCreated, StreamChanged, StreamDeleted,
+                                 StreamUndone, AuditChanged, ProducersAllocated, NodeAdded,
+                                 MapChanged, TokenSet, UsersChanged, Error>;
 
 class MetaState final : public StateMachine {
  public:
@@ -211,6 +236,12 @@ class MetaState final : public StateMachine {
   [[nodiscard]] const AuditOutbox& audit() const { return audit_; }
   [[nodiscard]] const RuleTable& rules() const { return rules_; }
   [[nodiscard]] const DocumentTable& documents() const { return documents_; }
+  // The limits.disk that the nodes have had so far (ClusterLoad::disk_limit_to_accept()); 0 if it
+  // is not known yet. Nothing is evicted for a node with a far lower one
+  // (server/group/disk_limit.h).
+  [[nodiscard]] std::uint64_t accepted_disk_limit() const { return accepted_disk_limit_; }
+  // Returns the streams with a pending deletion.
+  [[nodiscard]] const std::set<StreamId>& pending_streams() const { return pending_streams_; }
   // All stream ids assigned so far are below this.
   [[nodiscard]] StreamId next_stream() const { return next_stream_; }
   // Returns the current routing table, an immutable copy of the nodes, streams and placements.
@@ -225,6 +256,8 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome execute(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] MetaOutcome init_cluster(const schema::InitCluster& command);
   [[nodiscard]] MetaOutcome create_stream(const schema::CreateStream& command, WallTime now);
+  // Returns the --max-shards of the user `creator`, if that applies.
+  [[nodiscard]] std::optional<std::uint32_t> shard_quota(const std::string& creator) const;
   // Fails with kInvalidArgument if `shards` additional shards would exceed the --max-shards of the
   // user `creator`.
   [[nodiscard]] Result<void> check_shard_quota(const std::string& creator,
@@ -233,7 +266,18 @@ class MetaState final : public StateMachine {
   [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream, std::uint32_t shards,
                                                      ShardLayout layout) const;
   void replace_stream(net::StreamRoute stream);
-  [[nodiscard]] MetaOutcome delete_stream(const std::string& name, StreamId required_id);
+  // These are in stream_deletion.cc.
+  [[nodiscard]] MetaOutcome delete_stream(const schema::DeleteStream& command);
+  [[nodiscard]] MetaOutcome undo_stream(const schema::UndoStream& command);
+  [[nodiscard]] MetaOutcome end_pending(const schema::EndPending& command);
+  [[nodiscard]] Result<StreamId> find_undoable(std::string_view name) const;
+  // Count a stream toward its creator's quotas, or no longer. It must not change in between.
+  void add_to_quota(const net::StreamRoute& stream);
+  void remove_from_quota(const net::StreamRoute& stream);
+  void release_name(const net::StreamRoute& stream);
+  void hide(StreamId id, const net::PendingDeletion& pending);
+  void purge(StreamId id);
+  [[nodiscard]] std::vector<std::string> purge_beyond_quota(StreamId newest);
   [[nodiscard]] Result<void> change_moves(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] Result<void> change_users(const schema::MetaCommand& command, WallTime now);
   [[nodiscard]] Result<void> change_rules(const schema::RuleCommand& command, WallTime now);
@@ -243,12 +287,16 @@ class MetaState final : public StateMachine {
   [[nodiscard]] MetaOutcome add_node(const schema::AddNode& command);
   [[nodiscard]] MetaOutcome set_replicas(const schema::SetReplicas& command);
   [[nodiscard]] MetaOutcome add_groups(const schema::AddGroups& command);
+  [[nodiscard]] MetaOutcome complete_bootstrap();
+  [[nodiscard]] MetaOutcome accept_disk_limit(std::uint64_t bytes);
   [[nodiscard]] MetaOutcome set_token(const schema::SetToken& command);
   [[nodiscard]] Result<void> raise_feature_level(FeatureLevel level);
   // Stores the recovery number of a membership entry, which increases with each forced recovery
   // from a lost quorum.
   Result<void> note_recovery(const Entry& entry);
+  // Also finds a deleted stream, by its net::deleted_name().
   [[nodiscard]] const net::StreamRoute* find(std::string_view name) const;
+  // Call this after the change.
   void metadata_changed(StreamId stream);
   // Finishes a change to map_, if it succeeded.
   [[nodiscard]] MetaOutcome map_changed(const Result<void>& outcome);
@@ -260,6 +308,7 @@ class MetaState final : public StateMachine {
   std::optional<ClusterId> cluster_;
   std::uint32_t ring_version_ = net::kRingVersion;
   FeatureLevel feature_level_ = kFirstFeatureLevel;
+  std::uint64_t accepted_disk_limit_ = 0;
   // The public keys of the tokens, oldest first. The last one belongs to the current token.
   std::vector<std::string> cluster_keys_;
   // The nodes that a new cluster is waiting for. Empty once all have joined.
@@ -274,8 +323,15 @@ class MetaState final : public StateMachine {
   AuditOutbox audit_;
   std::map<StreamId, net::StreamRoute> streams_;
   std::map<std::string, StreamId, std::less<>> by_name_;
-  // The number of shards in streams_, by creator. Has no zero entries.
+  std::set<StreamId> pending_streams_;
+  // The number of shards of the streams that are not deleted, by creator. Has no zero entries.
   std::map<std::string, std::uint64_t> shards_by_creator_;
+  // The same for the deleted streams, with their order by the time of their purge.
+  struct DeletedStreams {
+    std::uint64_t shards = 0;
+    std::set<std::pair<WallTime, StreamId>> by_due{};
+  };
+  std::map<std::string, DeletedStreams> deleted_by_creator_;
   UserTable users_;
   MoveTable moves_;
   RuleTable rules_;

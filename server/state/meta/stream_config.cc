@@ -231,6 +231,19 @@ void derive_retention(net::StreamRoute& stream) {
   }
 }
 
+void cancel_pending_limits(net::StreamRoute& stream, const net::StreamSettings& update) {
+  // A growth that was under way also updates a deleted stream.
+  if (!stream.pending || stream.is_deleted()) return;
+  net::PendingDeletion& pending = *stream.pending;
+  const net::PendingDeletion before = pending;
+  if (update.retention_ms || update.config.contains(kRetentionMs)) pending.retention_ms.reset();
+  if (update.retention_bytes || update.config.contains(kRetentionBytes))
+    pending.retention_bytes.reset();
+  if (pending != before) pending.records.reset();
+  if (is_compacted(stream) || (!pending.retention_ms && !pending.retention_bytes))
+    stream.pending.reset();
+}
+
 Result<void> set_eviction(net::StreamRoute& stream, std::int64_t after_ms) {
   if (after_ms < -1) {
     return fail(Errc::kInvalidArgument,
@@ -448,7 +461,22 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const net::Strea
   stream.divert_pushes = update.divert_pushes.value_or(stream.divert_pushes);
   TRY(set_tiering(stream, update));
   derive_retention(stream);
+  cancel_pending_limits(stream, update);
   return stream;
+}
+
+void add_pending_limits(net::StreamRoute& stream, net::PendingDeletion added,
+                        const std::optional<net::PendingDeletion>& before) {
+  if (is_compacted(stream)) return;
+  const net::PendingDeletion other = stream.pending.value_or(net::PendingDeletion());
+  const net::PendingDeletion measured = added;
+  if (!added.retention_ms) added.retention_ms = other.retention_ms;
+  if (!added.retention_bytes) added.retention_bytes = other.retention_bytes;
+  // The estimate was for only one of the limits.
+  if (added != measured) added.records.reset();
+  const bool repeats = before && before->retention_ms == added.retention_ms &&
+                       before->retention_bytes == added.retention_bytes;
+  stream.pending = repeats ? before : added;
 }
 
 Result<net::StreamRoute> apply_stream_command(const net::StreamRoute& stream,

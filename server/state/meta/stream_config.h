@@ -79,7 +79,8 @@ struct ConfigDef {
 
 // Returns `stream` after the update, with the values in Kafka's canonical form. A compacted stream
 // never has a retention, whatever its topic settings say, and is never evicted. The number of
-// shards is ignored here (stream_growth.h).
+// shards is ignored here (stream_growth.h). Setting a limit cancels the pending value of that
+// limit.
 //
 // kInvalidArgument, naming the setting, if a name or value is invalid, if a compacted stream would
 // stop being compacted or is given only a retention, if a stream with a shard that has moved to
@@ -92,6 +93,11 @@ struct ConfigDef {
 // keep rejecting that command.
 [[nodiscard]] Result<net::StreamRoute> apply_stream_command(const net::StreamRoute& stream,
                                                             const net::StreamSettings& command);
+
+// Adds the limits of `added` to those that are pending for `stream`, and begins the wait again. If
+// that merely repeats what was pending `before` the command, the old wait continues.
+void add_pending_limits(net::StreamRoute& stream, net::PendingDeletion added,
+                        const std::optional<net::PendingDeletion>& before);
 
 // Fails with kInvalidArgument if `update` asks for a retention that has no effect, because
 // `updated`, its result, is compacted. The leader checks this before it proposes the update. The

@@ -66,10 +66,11 @@ Result<net::StreamRoute> plan_growth(net::StreamRoute stream, std::uint32_t shar
     const GroupId group = placed[stream.target_shards()];
     // A shard that cannot be opened would block the readers of the whole stream.
     if (++held[group] > ShardState::kShardsMax) {
-      return fail(Errc::kInvalidArgument,
-                  fmt::format("group {} has reached its limit of {} shards; delete streams, or "
-                              "run 'logctl groups add'",
-                              group.value(), ShardState::kShardsMax));
+      return fail(
+          Errc::kInvalidArgument,
+          fmt::format("group {} has reached its limit of {} shards; delete streams with --now, or "
+                      "run 'logctl groups add'",
+                      group.value(), ShardState::kShardsMax));
     }
     stream.planned_shards.push_back(group);
   }

@@ -72,7 +72,7 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
 Error dropped_shard_error(ShardKey stored) {
   return {Errc::kUnavailable,
           fmt::format("shard {}/{} was deleted with its stream; if a recovery from a lost quorum "
-                      "has brought the stream back, delete it again",
+                      "has brought the stream back, delete it again with --now",
                       stored.stream.value(), net::shard_of(stored).shard.value())};
 }
 

@@ -5,12 +5,14 @@
 
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
+#include <chrono>
 #include <string>
 
 #include "cli/apply/data_loss.h"
 #include "cli/apply/definitions.h"
 #include "cli/apply/diff.h"
 #include "cli/apply/plan.h"
+#include "net/client/client.h"
 
 namespace lignum::cli {
 
@@ -80,11 +82,14 @@ TEST(DataLoss, EveryStricterStreamSettingIsMarked) {
     EXPECT_EQ(stream_data_loss(yaml_members(strict), yaml_members(loose)), "") << strict;
     EXPECT_EQ(stream_data_loss({}, yaml_members(strict)), "") << strict;
   };
-  expect_stricter("retention: 2d", "retention: 47h");
-  expect_stricter("retention: forever", "retention: 9223372036854775807ms");
-  expect_stricter("retention: 9223372036854775807ms", "retention: 365d");
-  expect_stricter("retention_bytes: 1GiB", "retention_bytes: 1023MiB");
-  expect_stricter("retention_bytes: unlimited", "retention_bytes: 1GiB");
+  // The nodes judge a lower retention.
+  const auto week = yaml_members("retention: 7d");
+  EXPECT_EQ(stream_data_loss(week, yaml_members("retention: 12m")), "");
+  EXPECT_EQ(stream_data_loss(
+                week, week,
+                PendingChange{
+                    .retention = std::chrono::minutes(12), .records = 1999, .all_records = 2000}),
+            "deletes the records older than 12 minutes (about 1,999 of 2,000)");
   expect_stricter("evict: never", "evict: after:6h");
   expect_stricter("evict: after:6h", "evict: after:0s");
   expect_stricter("retention: forever", "compact: true");

@@ -600,6 +600,7 @@ TEST_F(BackupTest, DoesNotResumeBackupOfAnotherHistory) {
 TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("app");
+  remove.mutable_delete_stream()->set_now(true);
   WallTime deleted;
   store.fault = [&](StoreCall call, const std::string& name) {
     if (call != StoreCall::kPut || !name.contains("/open/") || deleted != WallTime())
@@ -625,6 +626,7 @@ TEST_F(BackupTest, CompletesAlthoughEachAttemptLosesAStream) {
   create();
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("job");
+  remove.mutable_delete_stream()->set_now(true);
   store.fault = [&](StoreCall call, const std::string& name) {
     if (call != StoreCall::kPut || !name.contains("/open/")) return Fault::kNone;
     EXPECT_TRUE(ask_any(remove).response.has_delete_stream());

@@ -386,6 +386,7 @@ TEST_F(PublishTest, TierIsMaintainedAfterItsLastStreamWasDeleted) {
   back_up();
   wire::Request request;
   request.mutable_delete_stream()->set_name("app");
+  request.mutable_delete_stream()->set_now(true);
   ASSERT_FALSE(ask(request).error);
   cluster.advance(5 * kSecond);
   mount({other, other, other});

@@ -127,6 +127,7 @@ class Workload {
     client_history_.deleted = id;
     wire::Request request;
     request.mutable_delete_stream()->set_name(name);
+    request.mutable_delete_stream()->set_now(true);
     static_cast<void>(node_.call(request));
   }
 

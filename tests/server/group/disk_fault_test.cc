@@ -392,6 +392,7 @@ TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
   ASSERT_FALSE(node->world.dead) << node->world.death;
   wire::Request request;
   request.mutable_delete_stream()->set_name("app");
+  request.mutable_delete_stream()->set_now(true);
   const auto answer = node->call(request);
   EXPECT_TRUE(answer && answer->response.has_delete_stream());
   node->world.advance(10 * kSecond);

@@ -42,8 +42,8 @@ TEST(DiskLimitTest, NoGroupEvictsWhileAnotherCanOffload) {
   // This step is the newer one, and does not suffice.
   limit.report_forecast(
       kTiered, {.accounts = {.live = 60}, .steps = {{.horizon = wall_time(5), .bytes = 10}}}, {},
-      /*offload_only=*/true);
-  EXPECT_EQ(limit.offload_horizon(kTiered), wall_time(5));
+      Remedy::kOffload);
+  EXPECT_EQ(limit.horizon(kTiered, Remedy::kOffload), wall_time(5));
   EXPECT_FALSE(limit.horizon(kTiered).has_value());
   EXPECT_FALSE(limit.horizon(kReporter).has_value());
   EXPECT_EQ(limit.status().warning, "");

@@ -597,6 +597,7 @@ TEST_F(EraseTest, DeletedRecordsArePurgedAfterTheInterval) {
 
   wire::Request request;
   request.mutable_delete_stream()->set_name("app");
+  request.mutable_delete_stream()->set_now(true);
   ASSERT_TRUE(clients->call(leader(kMetaGroup), request).response.has_delete_stream());
   advance(kMinute + kPurge);
   expect_purged("dropped");

@@ -178,6 +178,7 @@ class EvictionTest : public ::testing::Test {
     wire::Request request;
     request.mutable_change_stream()->set_name(name);
     request.mutable_change_stream()->set_retention_ms(to_millis(age));
+    request.mutable_change_stream()->set_now(true);
     ASSERT_TRUE(ask_meta(request).response.has_change_stream());
   }
   std::ptrdiff_t logged(std::string_view text, std::size_t node = 0) {

@@ -299,6 +299,7 @@ TEST(LostQuorum, UndoneDeletionClosesOnlyTheShardsThatWereDropped) {
   cluster.advance(5 * kSecond);
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("app");
+  remove.mutable_delete_stream()->set_now(true);
   ASSERT_TRUE(cluster.call(cluster.leader(kMetaGroup).value_or(0), remove));
   cluster.advance(2 * kSecond);
   cluster.on_deliver(
@@ -374,6 +375,7 @@ class ReopenedShard : public ::testing::Test {
   bool remove() {
     wire::Request request;
     request.mutable_delete_stream()->set_name("app");
+    request.mutable_delete_stream()->set_now(true);
     return call(cluster.leader(kMetaGroup).value_or(kPurged), request).has_delete_stream();
   }
   bool change(const std::string& name, const wire::ChangeStreamRequest& settings) {

@@ -322,6 +322,7 @@ TEST_F(Moves, RetentionLeavesNoHoleWhileTheOlderGroupIsDown) {
   wire::Request request;
   request.mutable_change_stream()->set_name("app");
   request.mutable_change_stream()->set_retention_ms(1000);
+  request.mutable_change_stream()->set_now(true);
   ask(request);
   inner().advance(30 * kSecond);
   EXPECT_EQ(section(other, 1)->start.value(), 2U);

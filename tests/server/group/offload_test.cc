@@ -97,6 +97,7 @@ class OffloadTest : public ::testing::Test {
   Errc set(const net::StreamSettings& settings) {
     wire::Request request;
     request.mutable_change_stream()->set_name("app");
+    request.mutable_change_stream()->set_now(true);
     net::encode_settings(settings, *request.mutable_change_stream());
     const Errc code = code_of(clients->call(leader(kMetaGroup), request));
     clients->advance(kSettle);
@@ -428,7 +429,7 @@ TEST_F(OffloadTest, BriefLagOfAnotherGroupDoesNotRestartTheWait) {
   DiskLimit& limit = cluster->node(0).host().disk_limit();
   static_cast<void>(limit.report_usage(kOther, {}, 2, cluster->now()));
   clients->advance(kSecond);
-  EXPECT_FALSE(limit.offload_horizon(GroupId(1)).has_value());
+  EXPECT_FALSE(limit.horizon(GroupId(1), Remedy::kOffload).has_value());
   limit.forget(kOther);
   clients->advance(2 * kSettle);
   EXPECT_GT(start_of(older), Offset(0));
@@ -458,9 +459,9 @@ TEST_F(OffloadTest, NodeStopsCountingOnAGroupWithoutALeader) {
   limit.set({.limit = 2 * kSegmentSize});
   // At first, the replica counts as lagging.
   cluster->advance(20 * kSecond);
-  EXPECT_TRUE(limit.offload_horizon(GroupId(1)).has_value());
+  EXPECT_TRUE(limit.horizon(GroupId(1), Remedy::kOffload).has_value());
   cluster->advance(Evictor::kOffloadPatience);
-  EXPECT_FALSE(limit.offload_horizon(GroupId(1)).has_value());
+  EXPECT_FALSE(limit.horizon(GroupId(1), Remedy::kOffload).has_value());
   EXPECT_NE(limit.status().warning, "");
 }
 

@@ -69,6 +69,7 @@ class SpaceTest : public ::testing::Test {
   void remove(const std::string& name) {
     wire::Request request;
     request.mutable_delete_stream()->set_name(name);
+    request.mutable_delete_stream()->set_now(true);
     EXPECT_TRUE(node->call(request)->response.has_delete_stream());
   }
 

@@ -43,7 +43,7 @@ class RetainedMemory(HttpCase):
         self.assertIn("MiB for producers", self.logctl("stat").stdout)
         wait_until(lambda: self.charged() == 2 * MIB, "the charge")
         for n in range(STREAMS):
-            self.assertEqual(self.call(f"/v1/streams/s{n}", key=self.admin, method="DELETE").status // 100, 2)
+            self.assertEqual(self.call(f"/v1/streams/s{n}?now=true", key=self.admin, method="DELETE").status // 100, 2)
         wait_until(lambda: self.charged() == 0, "the end of the charge")
 
 

@@ -95,6 +95,11 @@ std::set<Body> kinds_of_requests() {
   return kinds;
 }
 
+void forget_billing(wire::Request& request, const std::string& /*name*/, std::uint64_t /*id*/) {
+  request.mutable_consumers()->set_name("billing");
+  request.mutable_consumers()->mutable_forget();
+}
+
 const std::map<Body, Kind>& kinds() {
   using enum RequiredPermission;
   static const std::map<Body, Kind> kKinds = {
@@ -140,6 +145,8 @@ const std::map<Body, Kind>& kinds() {
       {Body::kSetLogLevel, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_set_log_level(); })},
       {Body::kRemoveNode,
        kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_remove_node()->set_node(99); })},
+      {Body::kUndoStream,
+       kind(kManage, [](auto& r, auto& name, auto) { r.mutable_undo_stream()->set_name(name); })},
       {Body::kCordonNode,
        kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_cordon_node()->set_node(99); })},
       {Body::kDrainNode,
@@ -147,11 +154,7 @@ const std::map<Body, Kind>& kinds() {
       {Body::kAddGroups, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_add_groups(); })},
       {Body::kFinalize, kind(kAdmin, [](auto& r, auto&, auto) { r.mutable_finalize(); })},
       // No test user has a permission on this consumer group.
-      {Body::kConsumers, kind(kAdmin,
-                              [](auto& r, auto&, auto) {
-                                r.mutable_consumers()->set_name("billing");
-                                r.mutable_consumers()->mutable_forget();
-                              })},
+      {Body::kConsumers, kind(kAdmin, forget_billing)},
       {Body::kShards,
        kind(kAdmin, [](auto& r, auto& name,
                        auto) { r.mutable_shards()->mutable_move()->set_stream(name); })},

@@ -234,6 +234,7 @@ TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
 
   wire::Request removal;
   removal.mutable_delete_stream()->set_name("app");
+  removal.mutable_delete_stream()->set_now(true);
   const wire::Request again = watch(time);
   node->call(removal);
   EXPECT_EQ(reply_of(node->call(again)).changed_size(), 2);

@@ -300,6 +300,7 @@ TEST_F(NodeTest, CreateIsIdempotentAndDeleteIsPermanent) {
   append(first, 0, 1);
   wire::Request remove;
   remove.mutable_delete_stream()->set_name("app");
+  remove.mutable_delete_stream()->set_now(true);
   EXPECT_EQ(node->call(remove)->response.delete_stream().id(), first);
   EXPECT_EQ(code_of(node->call(remove)), Errc::kNotFound);
   EXPECT_EQ(code_of(append(first, 0, 1)), Errc::kNotFound);
@@ -325,6 +326,7 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
   wire::Request change;
   change.mutable_change_stream()->set_name("app");
   change.mutable_change_stream()->set_retention_ms(5000);
+  change.mutable_change_stream()->set_now(true);
   const auto changed = node->call(change);
   ASSERT_TRUE(changed && changed->response.has_change_stream());
   EXPECT_EQ(changed->response.change_stream().stream().retention_ms(), 5000);
@@ -375,6 +377,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
     again();
     wire::Request remove;
     remove.mutable_delete_stream()->set_name("app");
+    remove.mutable_delete_stream()->set_now(true);
     const auto removed = node->call(remove);
     ASSERT_TRUE(removed && removed->response.has_delete_stream());
     EXPECT_EQ(answered, kAppends);

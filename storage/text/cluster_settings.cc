@@ -1,0 +1,72 @@
+#include "storage/text/cluster_settings.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <ranges>
+#include <span>
+#include <string_view>
+
+#include "raft/base/error.h"
+#include "storage/text/units.h"
+
+namespace lignum {
+
+namespace {
+
+Result<void> check_disk_min(std::string_view text) {
+  if (text != "auto") TRY(parse_size(text));
+  return {};
+}
+
+Result<void> check_undo_window(std::string_view text) {
+  TRY_ASSIGN(window, parse_period(text));
+  if (window <= std::chrono::days(365)) return {};
+  return fail(Errc::kInvalidArgument, "the window is at most 365d");
+}
+
+constexpr std::array kClusterSettings = {
+    ClusterSetting{.name = kDiskMinSetting,
+                   .default_value = "auto",
+                   .meaning = "confirms that a low limits.disk may evict records",
+                   .check = check_disk_min},
+    ClusterSetting{.name = kUndoWindowSetting,
+                   .default_value = "24h",
+                   .meaning = "how long a deletion can be undone",
+                   .check = check_undo_window},
+};
+
+std::string_view valid_value(std::string_view name, std::string_view value) {
+  const ClusterSetting& setting = *find_cluster_setting(name).value();
+  return setting.check(value) ? value : setting.default_value;
+}
+
+}  // namespace
+
+std::span<const ClusterSetting> cluster_settings() { return kClusterSettings; }
+
+Result<const ClusterSetting*> find_cluster_setting(std::string_view name) {
+  const auto* const found = std::ranges::find(kClusterSettings, name, &ClusterSetting::name);
+  if (found != kClusterSettings.end()) return found;
+  const auto names = std::views::transform(kClusterSettings, &ClusterSetting::name);
+  return fail(Errc::kInvalidArgument,
+              fmt::format("unknown setting; the cluster has {}, and 'logd --help' lists those of "
+                          "a node",
+                          fmt::join(names, ", ")));
+}
+
+std::optional<std::uint64_t> disk_min_of(std::string_view value) {
+  const Result<std::uint64_t> bytes = parse_size(value);
+  return bytes ? std::optional(*bytes) : std::nullopt;
+}
+
+std::chrono::milliseconds undo_window_of(std::string_view value) {
+  return parse_period(valid_value(kUndoWindowSetting, value)).value();
+}
+
+}  // namespace lignum
