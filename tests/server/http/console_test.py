@@ -100,6 +100,16 @@ class Console(PageCase):
         self.assertEqual(len(self.records("new-1")), 20)
         page.submit(name="new-1")
         page.expect_text("There are no streams that you may see")
+        page.expect_text("Deleted streams")
+        page.act("undo")
+        page.expect("document.querySelectorAll('[data-action=undo]').length", 0)
+        page.run("location.hash = '#/streams/new-1'")
+        page.act("edit")
+        page.submit(retention_bytes="1B")
+        page.expect_text("a lower limit deletes the oldest records beyond 1 B (about 20 of 20)")
+        page.act("undo")
+        page.expect("document.querySelectorAll('[data-action=undo]').length", 0)
+        self.assertEqual(len(self.records("new-1")), 20)
 
     def test_reader_can_change_nothing(self):
         self.append("shop", 1)

@@ -8,11 +8,14 @@ import {may, refusal} from '../lib/session.js';
 import {localSetting} from '../lib/storage.js';
 import {fullTime} from '../lib/time.js';
 import {consumerTable} from './consumers.js';
-import {ask, askToDelete, changedMembers, fieldRow, selectField, textField} from './dialogs.js';
+import {
+  ask, askToDelete, changedMembers, checkField, fieldRow, selectField, textField,
+} from './dialogs.js';
 import {
   action, badge, card, emptyState, facts, heading, kPageRows, managedNotice, managingSet, meter,
   notice, pager, searchAddress, sentence, soft, table, tiles, timeAgo, viewAddress, watch, watchList,
 } from './parts.js';
+import {deletedStreamsCard, pendingCard} from './undo.js';
 
 const kAllStreams = ['#/streams', 'Streams'];
 const kDivertTexts = {never: 'pushes wait for it', pushes: 'pushes are diverted'};
@@ -90,7 +93,18 @@ function askToCreateStream() {
   });
 }
 
-function askToChangeStream(stream, refresh) {
+const kCannotUndo = 'This cannot be undone.';
+
+// Returns when a deletion that is requested now would take effect, or nothing if it would not wait.
+// If the request fails, the dialog warns as if nothing could be undone.
+const undoDeadline = name =>
+  getJson(pathTo('streams', name, 'undo')).then(
+    ({due}) => due,
+    () => undefined,
+  );
+
+async function askToChangeStream(stream, refresh) {
+  const canUndo = await undoDeadline(stream.name);
   const before = {...settingsOf(stream), shard_count: String(stream.shard_count)};
   ask({
     title: `Settings of ${stream.name}`,
@@ -103,21 +117,30 @@ function askToChangeStream(stream, refresh) {
         value: before.shard_count,
         hint: 'Shards can be added, but never removed. Keys then map to other shards.',
       }),
+      canUndo &&
+        checkField('now', 'Apply a lower limit at once', {value: 'true', hint: kCannotUndo}),
     ],
-    text: 'A lower limit deletes the records beyond it within seconds.',
-    async run(values) {
+    text: canUndo
+      ? 'A lower limit that deletes records waits for a while, during which you can undo it. ' +
+        'An earlier eviction applies at once.'
+      : 'A lower limit deletes the records beyond it within seconds.',
+    async run({now, ...values}) {
       const changes = changedMembers(before, values);
-      if (Object.keys(changes).length) await call('PATCH', pathTo('streams', stream.name), changes);
+      const path = pathTo('streams', stream.name) + queryOf({now});
+      if (Object.keys(changes).length) await call('PATCH', path, changes);
       refresh();
     },
   });
 }
 
-function askToDeleteStream({name}, size) {
+async function askToDeleteStream({name}, size) {
+  const due = await undoDeadline(name);
   askToDelete({
     title: `Delete the stream ${name}`,
     name,
-    text: `This permanently deletes ${size}.`,
+    text: due
+      ? `This deletes ${size}. You can undo it until ${fullTime(Date.parse(due))}.`
+      : `This permanently deletes ${size}.`,
     async run() {
       await call('DELETE', pathTo('streams', name));
       showToast(`The stream ${name} is deleted`);
@@ -208,6 +231,7 @@ function showStreamList(element, signal) {
               stream.local_retention_ms !== undefined
                 ? soft(`, ${settingsOf(stream).local_retention} local`)
                 : stream.evict_after_ms !== undefined && soft(', evictable'),
+              stream.pending && [' ', badge('lower one pending', 'warn')],
             ],
             'minor',
           ],
@@ -217,6 +241,9 @@ function showStreamList(element, signal) {
       );
     },
   });
+  const refreshDeleted = watch(element, signal, request =>
+    deletedStreamsCard(request, () => (refresh(), refreshDeleted())),
+  );
   makeSwitch(sort, order, value => {
     order = localSetting('stream-order', value);
     refresh();
@@ -331,6 +358,7 @@ function showStream(element, signal, name) {
           ],
         }),
         managedNotice(await managingSet('streams', name, request)),
+        stream.pending && pendingCard(stream, refresh),
         missing && notice(`Shard ${missing.shard} is unavailable: ${missing.unavailable}`, 'bad'),
         tiles(
           [
