@@ -339,6 +339,7 @@ class Scale(audit_test.Case):
         self.change_topics(37, lambda name: text(name) + pack("ii", 2, -1), timeout + b"\0", INVALID_PARTITIONS)
         self.change_topics(20, text, timeout, UNKNOWN_TOPIC)
         self.native("undo_stream", {1: NAMES[-1]})
+        self.native("delete_stream", {1: NAMES[-1]})
         # Deleted streams count toward the limit.
         deleted = self.node.logctl("streams", "ls", "--deleted", "-o", "json").splitlines()
         self.native("delete_stream", *({1: json.loads(line)["name"], 3: 1} for line in deleted), via=self.admin)
