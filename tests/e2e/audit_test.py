@@ -28,6 +28,7 @@ import secrets_test
 from secrets_test import CONSUMERS, TRIM, Native, decode, encode, wait_for
 from admin import SET, array, batch_of, sized, varint
 from clients.raw import crc32c, pack, text
+from node import freeze
 
 # Field numbers in client.proto, and error codes.
 FAILURE, ACTS_FOR, GROUP, ORIGIN = 2, 3, 4, 70
@@ -474,7 +475,7 @@ class Outages(Case):
         ada = first.add_user("ada", "--admin")
         user = first.native(ada)
         for node in others:
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
         self.assertIn("audit event", failure_of(user, {2: 1000, 23: {1: "error"}}))
         token = first.native(context=self.token_context(first))
         self.assertIsNone(failure_of(token, {2: 1000, 23: {1: "debug"}}))

@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 
 from node_case import NodeCase, main
+from node import freeze
 
 
 class Renamed(NodeCase):
@@ -144,7 +145,7 @@ class Renamed(NodeCase):
              self.node.endpoint, "follow", self.log, self.root.name, "--state-file", self.state]))
         self.addCleanup(agent.kill)
         for rotations in 0, 1, 3:
-            agent.send_signal(signal.SIGSTOP)
+            freeze(agent)
             for _ in range(rotations):
                 self.write()
                 self.compress(self.rotate())

@@ -23,7 +23,7 @@ import urllib.parse
 
 from input_case import InputCase, main, syslog_port
 from http_case import JSON, LOKI_PUSH, PUSH_FORMATS, loki_json, programs, wait_until
-from node import Node
+from node import Node, freeze
 
 MASK = r'| mask "password=(\S+)"'
 JOURNAL_WRITER = pathlib.Path("/lib/systemd/systemd-journal-remote")
@@ -458,7 +458,7 @@ class Cluster(RulesCase):
 
     def isolate_last_node(self):
         for node in self.nodes[:2]:
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
             self.addCleanup(node.process.send_signal, signal.SIGCONT)
 
     def invalid_write(self):
@@ -504,7 +504,7 @@ class Cluster(RulesCase):
             stream = f"keyed-{change}-{attempt}"
             if change != "created":
                 wait_until(lambda: self.masked_key_status(stream) == 200, "a write to an ordinary stream")
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
             if change == "replaced":
                 self.logctl("streams", "delete", stream, "--yes")
             self.logctl("streams", "set" if change == "changed" else "create", stream, "--config", "cleanup.policy=compact",

@@ -21,10 +21,11 @@ import tempfile
 import time
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "server/kafka"))
+sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("server/kafka", "server/http")]
 
 from admin import Admin, array  # noqa: E402
 from clients.raw import crc32c, one_partition, pack, text  # noqa: E402
+from node import freeze  # noqa: E402
 
 # Field numbers in client.proto.
 HELLO, RESOLVE, TRIM, LOG_LEVEL, JOIN, USERS, CONSUMERS = 10, 12, 20, 23, 26, 31, 33
@@ -323,7 +324,7 @@ class IsolatedNode(Case):
             return b"access.max_staleness" in response
 
         for node in (first, second):
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
         wait_for(is_refused)
         self.assertEqual(third.get("/v1/streams", ben).status, 503)
         self.assertEqual(third.get("/livez").status, 200)

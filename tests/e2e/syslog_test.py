@@ -20,7 +20,7 @@ import unittest
 from input_case import InputCase, line, main, needs_rsyslog, needs_syslog_ng, syslog_port
 from admin import Admin
 from http_case import code_blocks, programs, wait_until
-from node import Node
+from node import Node, freeze
 
 LISTEN = ["--groups", "2", "--syslog-udp", ":0", "--syslog-tcp", ":0", "--syslog-tls", "127.0.0.1:0"]
 REASONS = "kernel", "overload", "not_allowed", "rejected"
@@ -198,7 +198,7 @@ class Datagrams(SyslogCase):
             self.send_datagrams(messages("udp", [number]) + b"x" * padding for number in range(count))
             return count
         # The kernel drops what a stopped process does not read, and the node what it cannot store.
-        self.node.process.send_signal(signal.SIGSTOP)
+        freeze(self.node.process)
         sent = send(3000, padding=8000)
         self.node.process.send_signal(signal.SIGCONT)
         wait_until(lambda: self.dropped() + self.metric("syslog_queued_messages") == sent, "the counts")
@@ -271,7 +271,7 @@ class Outages(SyslogCase):
             self.logctl("streams", "create", f"syslog-{app}")
         wait_until(lambda: self.metric('connections{protocol="syslog"}') == 1, "the connection")
         # The messages are still in the sockets when the signal arrives.
-        self.node.process.send_signal(signal.SIGSTOP)
+        freeze(self.node.process)
         connection.sendall(messages("stop", range(300)))
         self.send_datagrams([messages("stop-udp", [0])])
         self.node.process.terminate()
@@ -299,7 +299,7 @@ class Outages(SyslogCase):
         self.addCleanup(done.set)
         wait_for_progress()
         for peer in peers:
-            peer.process.send_signal(signal.SIGSTOP)
+            freeze(peer.process)
         wait_until(lambda: "messages are waiting to be stored" in self.log(), "the warning")
         peers[0].process.send_signal(signal.SIGCONT)
         peers[1].process.kill()

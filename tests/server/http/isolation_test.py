@@ -6,7 +6,6 @@
 
 import http.client
 import json
-import os
 import resource
 import select
 import signal
@@ -14,6 +13,7 @@ import socket
 import ssl
 
 from http_case import HttpCase, main, wait_until
+from node import freeze
 
 RECORDS = "/v1/streams/app/records"
 _, FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -53,10 +53,8 @@ class IsolationCase(HttpCase):
         return connection
 
     def suspend_node(self):
-        self.node.process.send_signal(signal.SIGSTOP)
+        freeze(self.node.process)
         self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
-        # The other threads run on until the one that receives the signal is scheduled.
-        os.waitid(os.P_PID, self.node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def pool(self, name):
         pools = json.loads(self.logctl("stat", "-o", "json").stdout)["pools"]

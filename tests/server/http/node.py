@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import time
@@ -10,6 +11,16 @@ import urllib.request
 
 # The default grows with the machine, and tests must meet the same limits everywhere. A flag overrides this.
 MEMORY = {"LOGD_LIMITS_MEMORY": "512MiB"}
+
+
+def freeze(process):
+    """Sends SIGSTOP to a Popen, and waits until all its threads have stopped.
+
+    They run on until the one that receives the signal is scheduled. On a busy machine, that is long enough
+    for a node to acknowledge an entry.
+    """
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 class Node:

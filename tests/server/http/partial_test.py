@@ -8,14 +8,13 @@ import json
 import os
 import pathlib
 import re
-import signal
 import tempfile
 import time
 import unittest
 import urllib.parse
 
 from http_case import HttpCase, main, programs, wait_until
-from node import Node
+from node import Node, freeze
 from page import CHROMIUM, Page, free_port
 
 SHARDS = 10
@@ -68,7 +67,7 @@ class Partial(HttpCase):
                       if 1 < len(lost(pair)) < SHARDS and not lost(pair, "__alerts"))
         cls.node = next(node for node in nodes if node not in frozen)
         for node in frozen:
-            node.process.send_signal(signal.SIGSTOP)
+            freeze(node.process)
         cls.missing = [f"app/{n}" for n in lost(frozen)]
         cls.lines = [f"line n={n}" for n in range(SHARDS) if n not in lost(frozen)]
         cls.text = f"shards {', '.join(cls.missing)} are unavailable"
