@@ -117,7 +117,7 @@ lignum_library(lignum_client
   PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
 add_library(lignum::client ALIAS lignum_client)
 
-lignum_schema_library(lignum_schema front_end backup commands rules)
+lignum_schema_library(lignum_schema front_end backup commands rules tier_head)
 lignum_schema_library(lignum_alert_schema front_end alert_log)
 target_link_libraries(lignum_alert_schema PUBLIC lignum_schema)
 

@@ -94,6 +94,7 @@ struct BackupCreateOptions {
   ListFormat format = ListFormat::kTable;
   // Lost records of tiered streams become gaps, after a confirmation unless `yes` is set.
   bool accept_loss = false;
+  bool claim = false;
   bool yes = false;
 };
 
@@ -348,7 +349,7 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
   return {};
 }
 
-// Returns the clusters that have made no backup since a successor began to make its own. The
+// Returns the clusters that have shown no sign of life since a successor began to make its own. The
 // original keeps running beside the successor of a drill, so the ids alone prove nothing. The
 // listing reports the errors.
 std::set<std::string> replaced_clusters(storage::ObjectStore& store,
@@ -363,7 +364,8 @@ std::set<std::string> replaced_clusters(storage::ObjectStore& store,
     const std::optional<WallTime> newest = ages->newest;
     const std::optional<WallTime> complete = ages->complete;
     if (!newest) continue;
-    last_backups[cluster] = *newest;
+    last_backups[cluster] =
+        std::max(newest, repository.tier_marker_time().value_or(newest)).value_or(*newest);
     // The original must not be deleted until its successor can be restored.
     if (!complete) continue;
     const auto oldest = repository.backup(names->back());
@@ -476,6 +478,13 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
                             .stop = interrupted,
                             .keys = keys,
                             .pause_holder = crc32c(to_bytes(options.url))};
+  run.claims = options.claim;
+  if (options.claim && !options.yes) {
+    TRY(confirm(terminal,
+                "This stops the backups of every other copy of the cluster, and lets the records "
+                "that only they know expire with their backups",
+                "claim"));
+  }
   if (options.accept_loss) run.accepted_losses.emplace();
   auto outcome = net::run_live_backup(run, *store);
   // The first backup only finds the losses, so the second accepts none that were not shown.
@@ -589,42 +598,15 @@ ExitCode run_backup_create_key(Terminal& terminal) {
   return ExitCode::kOk;
 }
 
-// Opens a store that must have backups of `cluster`.
-Result<std::unique_ptr<storage::ObjectStore>> open_with_cluster(
-    const std::string& url, const std::string& cluster, const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, storage::open_store(url, interrupted));
-  TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
-  if (std::ranges::find(clusters, cluster) == clusters.end()) {
-    return fail(Errc::kNotFound,
-                fmt::format("{} has no backup of a cluster '{}'; 'logctl backups ls' shows the ids",
-                            url, cluster));
-  }
-  return store;
-}
-
-Result<ExitCode> run_backup_resume_expiry(Terminal& terminal, const BackupDeleteOptions& options,
-                                          const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, open_with_cluster(options.url, options.cluster, interrupted));
-  net::BackupRepository repository(*store, options.cluster);
-  TRY_ASSIGN(forked, repository.is_forked());
-  if (!forked) {
-    terminal.status("expiry is not suspended");
-    return ExitCode::kOk;
-  }
-  if (!options.yes) {
-    TRY(confirm(terminal,
-                "This gives up the offloaded records of every copy of the cluster, except the one "
-                "that made the newest backup",
-                options.cluster));
-  }
-  TRY(repository.resolve_fork());
-  terminal.status("old backups will expire again");
-  return ExitCode::kOk;
-}
-
 Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions& options,
                                    const std::atomic<bool>& interrupted) {
-  TRY_ASSIGN(store, open_with_cluster(options.url, options.cluster, interrupted));
+  TRY_ASSIGN(store, storage::open_store(options.url, interrupted));
+  TRY_ASSIGN(clusters, net::BackupRepository::clusters(*store));
+  if (std::ranges::find(clusters, options.cluster) == clusters.end()) {
+    return fail(Errc::kNotFound,
+                fmt::format("{} has no backup of a cluster '{}'; 'logctl backups ls' shows the ids",
+                            options.url, options.cluster));
+  }
   net::BackupRepository repository(*store, options.cluster);
   if (options.including_tier && !options.now) {
     TRY_ASSIGN(now, store->now());
@@ -670,6 +652,7 @@ struct BackupArguments {
   BackupReadKeys keys;
   std::string cluster;
   bool accept_loss = false;
+  bool claim = false;
   bool yes = false;
   bool including_tier = false;
   bool now = false;
@@ -695,9 +678,9 @@ void BackupArguments::declare(CLI::App& app) {
   create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
   create->add_option("--retention", retention,
                      "Afterwards, delete backups older than this, such as 30d");
-  CLI::Option* const accept = create->add_flag(
-      "--accept-loss", accept_loss, "List the offloaded records that are lost, and give them up");
-  create->add_flag("-y,--yes", yes, "Do not ask for confirmation")->needs(accept);
+  create->add_flag("--accept-loss", accept_loss,
+                   "List the offloaded records that are lost, and give them up");
+  create->add_flag("--claim", claim, "Take the tier over after a clone, a rollback or a recovery");
   for (CLI::App* activity :
        {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
@@ -718,13 +701,10 @@ void BackupArguments::declare(CLI::App& app) {
                                              "Also delete the only copy of its offloaded records");
   remove->add_flag("--now", now, "Delete them even if the cluster has written within three days")
       ->needs(tier);
-  for (CLI::App* activity :
-       {remove,
-        add_command("resume-expiry", "Let backups expire again after a clone or a rollback")}) {
-    activity->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
-        ->required();
+  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
+      ->required();
+  for (CLI::App* activity : {create, remove})
     activity->add_flag("-y,--yes", yes, "Do not ask for confirmation");
-  }
 }
 
 Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
@@ -739,12 +719,11 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
   if (name == "create-key") {
     return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
-  if (name == "delete" || name == "resume-expiry") {
-    const auto run = name == "delete" ? run_backup_delete : run_backup_resume_expiry;
+  if (name == "delete") {
     const BackupDeleteOptions options{
         .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier, .now = now};
-    return [run, options](Runtime& runtime) {
-      return run(runtime.terminal, options, runtime.interrupted);
+    return [options](Runtime& runtime) {
+      return run_backup_delete(runtime.terminal, options, runtime.interrupted);
     };
   }
   TRY_ASSIGN(bytes, rate_flag("--rate", rate));
@@ -754,6 +733,7 @@ Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
                               .retention = {},
                               .format = format,
                               .accept_loss = accept_loss,
+                              .claim = claim,
                               .yes = yes};
   if (retention) {
     TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention)));

@@ -43,7 +43,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *sso* *add*|*set*|*ls*|*rm*++
 *logctl* *audit* [_FILTER_...]++
 *logctl* *audit* *verify* [*--head* _HEAD_]++
-*logctl* *backups* *create*|*ls*|*verify*|*delete*|*resume-expiry* _URL_++
+*logctl* *backups* *create*|*ls*|*verify*|*delete* _URL_++
 *logctl* *backups* *create-key*++
 *logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
@@ -775,7 +775,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *--key-file* _FILE_ supplies the backup keys: *create* encrypts with the first, and *ls* and
 *verify* decrypt with any of them.
 
-*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_] [*--accept-loss* [*-y*]]
+*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_] [*--accept-loss*] [*--claim*] [*-y*]
 	Create an incremental backup that covers every record acknowledged before it started. Requires the
 	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
 	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
@@ -783,6 +783,8 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	With tiered streams, a backup to the nodes' *backup.url* lets them offload records, and one to
 	any other location is an independent copy of all records. *--accept-loss* lists the records whose
 	only copy is lost. After a confirmation, which *-y* or *--yes* skips, they become a permanent gap.
+	Only one copy of a cluster can use its tier. After a clone, a rollback or a forced recovery, *--claim*
+	makes it this one, also after a confirmation.
 *backups ls* _URL_
 	List the backups with their time, size, completeness and estimated restore time on this machine.
 	The exit status is 7 if an object of a backup is missing or archived. In a versioned bucket,
@@ -799,10 +801,6 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
 	location, they have no other copy, and *--including-tier* is required. A cluster that has written
 	to its tier within three days may still be running, so deleting that tier also needs *--now*.
-*backups resume-expiry* _URL_ _CLUSTER_ [*-y*, *--yes*]
-	Let backups expire again after a clone or a rolled-back copy of a cluster with tiered streams has
-	used the location. Only the copy that made the newest backup keeps its offloaded records, so first
-	stop the others and make a backup.
 
 # ENVIRONMENT
 

@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 71> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 74> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -457,6 +457,21 @@ inline constexpr std::array<MutantDescription, 71> kDirectedMutants = {{
      .place = "server/group/data/evictor.cc accepted_limit",
      .bug = "a node with a mistyped limit evicts the records of all replicas",
      .test = "UndoTest.FarLowerDiskLimitEvictsNothingUntilItIsConfirmed"},
+    {.mutant = Mutant::kStaleCopyPublishes,
+     .name = "stale-copy-publishes",
+     .place = "net/backup/tier_publisher.cc check_owner",
+     .bug = "a copy that has missed a publication still uses the tier",
+     .test = "OwnerTest.CopyThatLacksAPublicationIsRefused"},
+    {.mutant = Mutant::kFirstCloneWins,
+     .name = "first-clone-wins",
+     .place = "net/backup/tier_publisher.cc check_owner",
+     .bug = "a clone on other hosts takes the tier of a silent original",
+     .test = "OwnerTest.CopyOnOtherHostsIsRefusedAlthoughItIsFirst"},
+    {.mutant = Mutant::kRecoveryKeepsTier,
+     .name = "recovery-keeps-tier",
+     .place = "net/backup/tier_publisher.cc check_owner",
+     .bug = "recovered metadata lets the backups of a forgotten stream expire",
+     .test = "OwnerTest.RecoveredMetadataIsRefused"},
 }};
 
 }  // namespace lignum

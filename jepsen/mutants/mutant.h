@@ -204,6 +204,9 @@ enum class Mutant : std::uint8_t {
   kWallClockEndsWait,
   kEvictsBeforeDeletedStreams,
   kAnyLimitEvicts,
+  kStaleCopyPublishes,
+  kFirstCloneWins,
+  kRecoveryKeepsTier,
 };
 
 #ifdef LIGNUM_MUTANTS

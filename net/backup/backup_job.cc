@@ -14,7 +14,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/backup/backup_retention.h"
 #include "net/backup/backup_step.h"
 #include "net/backup/bundle.h"
 #include "net/backup/cluster_reader.h"
@@ -143,7 +142,8 @@ class BackupJob {
   std::map<GroupId, Source> sources_;
   std::string last_name_;
   WallTime last_order_;
-  TierPublisher::Newest newest_;
+  // Whether the newest readable backup, under any signature, was published.
+  std::optional<bool> newest_is_published_;
   int attempt_ = 1;
   // The files in open/ that this backup makes obsolete.
   std::set<std::string> superseded_;
@@ -161,7 +161,7 @@ Result<void> BackupJob::find_last() {
       outcome_.warnings.push_back(backup.error().message());
       continue;
     }
-    if (newest_.name.empty()) newest_ = {.name = name, .backup = *backup};
+    if (!newest_is_published_) newest_is_published_ = backup->published();
     // A forgotten setting must not publish all records.
     if (!backup->key_id().empty() && options_.keys.empty()) {
       return fail(Errc::kInvalidArgument,
@@ -341,6 +341,7 @@ Result<void> BackupJob::choose_moment() {
     read_states();
     TRY(read_moment());
     TRY_ASSIGN(info, cluster_.cluster());
+    info_.head = std::move(info.head);
     if (info.groups == info_.groups) return {};
     info_.groups = std::move(info.groups);
   }
@@ -610,7 +611,7 @@ Result<void> BackupJob::copy_metadata() {
   tier_.set_stream_names(std::move(stream_names));
   backup.add_groups()->set_group(kMetaGroup.value());
   *backup.mutable_groups(0)->mutable_state() = state;
-  return stop_expiry_if_recovered(repository_, backup, metadata.state, tier_.had_marker());
+  return {};
 }
 
 Result<void> BackupJob::omit_streams(const std::set<StreamId>& deleted) {
@@ -683,7 +684,7 @@ BackupStep<BackupResult> BackupJob::run(int attempt) {
   // next stream that becomes tiered is offloaded into it at once.
   if (!tier_.is_tiered() && info_.has_tiered_streams && info_.feature_level >= kTieringLevel)
     return BackupJob(cluster_, store_, options_, info_).run(attempt);
-  TRY(tier_.claim(readable_groups(), newest_, std::max(moment_, last_order_)));
+  TRY(tier_.claim(readable_groups(), info_, newest_is_published_ == false));
   TRY(restart_if_missing(copy_metadata()));
   TRY(hold_last());
   count_records();
@@ -692,6 +693,7 @@ BackupStep<BackupResult> BackupJob::run(int attempt) {
     *outcome_.backup.add_groups() = std::move(copied);
     pauses_.resume(group);
   }
+  TRY(tier_.put_head());
   TRY(finish());
   return std::move(outcome_);
 }

@@ -54,6 +54,8 @@ struct BackupOptions {
   // Losses, from an earlier result, that become permanent gaps. If set, even to none, the store may
   // have lost the whole tier.
   std::optional<BackupLosses> accepted_losses{};
+  // The operator has chosen this copy of the cluster as the owner of the tier.
+  bool claims = false;
   std::size_t sublist_bundles = kSublistBundles;
   // Each group rewrites as many bytes of old bundles as it has new ones, but at least this many.
   std::uint64_t rewrite_bytes_min = std::uint64_t{1} << 30;

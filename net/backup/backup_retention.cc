@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <map>
 #include <optional>
 #include <ranges>
 #include <set>
@@ -15,7 +14,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
@@ -39,19 +37,12 @@ class Expiry {
       : repository_(repository),
         newest_(std::move(newest)),
         now_(backup_start_time(backup)),
-        newest_record_(backup) {}
+        is_published_(backup.published()) {}
 
   // Only objects in `data` are deleted.
   Result<Expired> run(Duration keep, const storage::StoredObjects& data) {
     TRY_ASSIGN(open, repository_.objects(Part::kOpen));
     TRY(repository_.check_open_versions(open));
-    if (newest_record_.published()) {
-      TRY_ASSIGN(forked, repository_.is_forked());
-      if (forked) return fail(Errc::kOtherHistory, repository_.fork_warning());
-      TRY_ASSIGN(resolved, repository_.resolved_backups());
-      resolved_ = std::move(resolved);
-    }
-    TRY(check_single_history(newest_, newest_record_));
     TRY(remove_backups_before(now_ - keep));
     for (const auto& [name, object] : data) {
       if (!is_recent(object)) unneeded_.insert(name);
@@ -85,43 +76,6 @@ class Expiry {
     return false;
   }
 
-  // True if the backup may be from a history that the operator has given up. The last one before
-  // that decision is from the chosen history, unless it is dated in the future.
-  [[nodiscard]] bool is_given_up(const std::string& name) const {
-    return resolved_.contains(name) && (name != *resolved_.rbegin() || name > newest_);
-  }
-
-  // Marks the tier as forked, and fails, if this backup and one from an earlier call are from
-  // different histories. The jobs miss that if they run at once, or if their clocks differ.
-  //
-  // A publication extends the current tier version, and sets one that is later than its cutoff. In
-  // one history the periods from version to cutoff therefore never overlap, even if jobs run
-  // concurrently or clocks are wrong. A rollback looks like a clone that has stopped.
-  Result<void> check_single_history(const std::string& name, const schema::BackupRecord& backup) {
-    if (!newest_record_.published() || !backup.published() || is_given_up(name)) return {};
-    for (const schema::GroupBackup& group : backup.groups()) {
-      if (!group.has_list() || !group.missing().empty()) continue;
-      const auto list = repository_.list(group);
-      if (!list && !is_corruption(list.error())) return std::unexpected(list.error());
-      if (!list) continue;
-      auto& periods = versions_by_cutoff_[group.group()];
-      const auto next = periods.upper_bound(list->tier_version_us());
-      if (next != periods.end() && next->second < backup.cutoff_us()) {
-        TRY(repository_.mark_forked());
-        return fail(Errc::kOtherHistory, repository_.fork_warning());
-      }
-      periods.emplace(backup.cutoff_us(), list->tier_version_us());
-    }
-    return {};
-  }
-
-  // Checks a backup other than the newest, and returns whether it is from before `limit`.
-  Result<bool> has_expired(const std::string& name, const schema::BackupRecord& backup,
-                           WallTime limit) {
-    TRY(check_single_history(name, backup));
-    return backup_start_time(backup) < limit;
-  }
-
   Result<void> remove_backups_before(WallTime limit) {
     // This follows the listing of data/, so without a marker that has no object of a tier.
     TRY_ASSIGN(has_tier, repository_.has_tier_marker());
@@ -132,12 +86,11 @@ class Expiry {
       if (name == newest_) continue;
       const auto backup = repository_.backup(name);
       if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
-      TRY_ASSIGN(is_old, backup ? has_expired(name, *backup, limit) : object.written < limit);
-      if (is_old) old.push_back(name);
+      if ((backup ? backup_start_time(*backup) : object.written) < limit) old.push_back(name);
       // The marker may have been lost.
       if (backup && backup->published()) has_tier = true;
     }
-    if (has_tier && !newest_record_.published()) {
+    if (has_tier && !is_published_) {
       return fail(Errc::kUnavailable,
                   "the location holds offloaded records, and this backup does not list them; the "
                   "next scheduled backup deletes the old ones");
@@ -245,22 +198,12 @@ class Expiry {
   BackupRepository& repository_;
   const std::string newest_;
   const WallTime now_;
-  const schema::BackupRecord newest_record_;
-  // The periods that check_single_history() has seen for each group, in microseconds.
-  std::map<std::uint32_t, std::map<std::int64_t, std::int64_t>> versions_by_cutoff_;
-  std::set<std::string> resolved_;
+  const bool is_published_;
   std::set<std::string> unneeded_;
   // The hashes of the lists and sublists whose objects are kept.
   std::set<std::string> lists_read_;
   Expired expired_;
 };
-
-Result<std::uint64_t> recovery_of(BackupRepository& repository,
-                                  const schema::BackupRecord& backup) {
-  if (backup.groups().empty()) return fail(Errc::kCorrupt, "a backup has no metadata");
-  TRY_ASSIGN(metadata, repository.state(backup.groups(0)));
-  return recovery_in(metadata);
-}
 
 }  // namespace
 
@@ -290,26 +233,6 @@ Result<BackupAges> read_ages(BackupRepository& repository) {
   return ages;
 }
 
-Result<void> stop_expiry_if_recovered(BackupRepository& repository,
-                                      const schema::BackupRecord& next,
-                                      const schema::GroupState& metadata, bool had_tier_marker) {
-  if (!next.published()) return {};
-  TRY_ASSIGN(recovery, recovery_in(metadata));
-  if (recovery == 0) return {};
-  TRY_ASSIGN(names, repository.backups());
-  for (const std::string& name : names) {
-    const auto backup = repository.backup(name);
-    // One from the future would stay the newest, and stop expiry again after each backup.
-    if (backup && (!backup->published() || backup_name_time(*backup) > backup_name_time(next)))
-      continue;
-    const auto known = backup ? recovery_of(repository, *backup) : std::unexpected(backup.error());
-    if (known) return *known == recovery ? Result<void>() : repository.mark_forked();
-    if (!is_corruption(known.error())) return std::unexpected(known.error());
-  }
-  // An interrupted backup may have published records before the recovery.
-  return had_tier_marker ? repository.mark_forked() : Result<void>();
-}
-
 Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,
                                Duration keep, const storage::StoredObjects& listed_before) {
   TRY_ASSIGN(backup, repository.backup(newest));
@@ -337,7 +260,7 @@ Result<void> check_removable(BackupRepository& repository, bool including_tier) 
 }
 
 Result<void> check_tier_unused(BackupRepository& repository, WallTime now) {
-  // The marker is written by each attempt to publish, and by a restore.
+  // The marker is written by each attempt to publish, by a restore, and hourly by the schedule.
   TRY_ASSIGN(used, repository.tier_marker_time());
   TRY_ASSIGN(files, repository.objects(BackupRepository::Part::kBackups));
   // The marker may have been lost.

@@ -14,7 +14,6 @@
 #include <string>
 
 #include "net/backup/repository.h"
-#include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
@@ -38,17 +37,6 @@ struct BackupAges {
 // not accept, so that a forged backup cannot postpone the next one.
 [[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
 
-// Marks the tier as forked if `metadata` was recovered from a lost quorum since the last published
-// backup. It may have forgotten a stream, a group or a longer retention. The data groups then
-// delete offloaded records like any others, so their tier versions show nothing.
-//
-// Must be called before the backup `next`, which has that metadata, is written. `had_tier_marker`
-// says whether the marker preceded that backup. Fails if the store does.
-[[nodiscard]] Result<void> stop_expiry_if_recovered(BackupRepository& repository,
-                                                    const schema::BackupRecord& next,
-                                                    const schema::GroupState& metadata,
-                                                    bool had_tier_marker);
-
 // Counts what expire_backups() or remove_backups() has deleted.
 struct Expired {
   std::uint64_t backups = 0;
@@ -67,9 +55,7 @@ struct Expired {
 //
 // In a directory that holds a tier, this fails unless `newest` was published. It then deletes only
 // objects in `listed_before`: the listing of data/ from before that backup read the groups' states.
-// No later publication can name such an object, unless this one does. That does not hold for a
-// clone of the cluster, so this fails with kOtherHistory and deletes nothing if the tier is
-// forked (BackupRepository::is_forked()), or if its backups reveal a fork.
+// No later publication can name such an object, unless this one does.
 [[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
                                              const std::string& newest, Duration keep,
                                              const storage::StoredObjects& listed_before = {});

@@ -112,6 +112,11 @@ Result<ClusterReader::Cluster> ClusterReader::cluster() {
                     .feature_level = level,
                     .has_tiered_streams = page.reply.has_tiered_streams()};
     for (const std::uint32_t group : record.groups()) cluster.groups.emplace_back(group);
+    for (const schema::NodeRecord& node : record.nodes()) {
+      (*cluster.head.mutable_hosts())[node.node()] =
+          node.address().substr(0, node.address().rfind(':'));
+    }
+    cluster.head.set_recovery(record.recovery());
     return cluster;
   }
   return fail(Errc::kUnavailable, "the cluster metadata is not initialized yet; try again");
@@ -246,7 +251,8 @@ Result<schema::BundleList> ClusterReader::tier(GroupId group) {
   }
 }
 
-Result<void> ClusterReader::publish(const schema::BundleList& old, const schema::BundleList& list) {
+Result<WallTime> ClusterReader::publish(const schema::BundleList& old,
+                                        const schema::BundleList& list) {
   std::int64_t version = old.tier_version_us();
   for (schema::PublishBundles& command : publications(old, list)) {
     command.set_version_us(version);
@@ -256,7 +262,7 @@ Result<void> ClusterReader::publish(const schema::BundleList& old, const schema:
     if (page.reply.tier_version_us() <= version) return unexpected_backup_reply();
     version = page.reply.tier_version_us();
   }
-  return {};
+  return wall_time(version);
 }
 
 Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
@@ -283,14 +289,6 @@ Result<void> ClusterReader::probe(const schema::BundleRecord& sublist) {
     failure = Error(Errc::kUnavailable, fmt::format("node {}: {}", reply.node(), reply.error()));
     if (2 * ++failed >= reply.nodes()) return std::unexpected(*failure);
   }
-}
-
-Result<std::uint64_t> recovery_in(const schema::GroupState& metadata) {
-  for (const schema::StatePair& pair : metadata.pairs()) {
-    schema::ClusterRecord record;
-    if (pair.key() == kClusterKey && parse_proto(record, pair.value())) return record.recovery();
-  }
-  return fail(Errc::kCorrupt, "the metadata of a backup does not describe a cluster");
 }
 
 std::optional<NamedStream> stream_in(const schema::StatePair& pair) {

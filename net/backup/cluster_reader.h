@@ -13,6 +13,7 @@
 
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/proto/tier_head.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -36,6 +37,8 @@ class ClusterReader {
     std::string key;              // its public key
     FeatureLevel feature_level = kFirstFeatureLevel;
     bool has_tiered_streams = false;
+    // The hosts of the nodes, and the last recovery from a lost quorum. It has no versions.
+    schema::TierHead head{};
   };
   // Returns the identity of the cluster and its data groups. kUnsupported if this build does not
   // support the cluster's feature level, because it might then omit parts of the data.
@@ -77,8 +80,9 @@ class ClusterReader {
   // Replaces `old`, which came from tier(), by `list`, which must not end earlier. Advances the
   // tier version even if they are equal. kOtherHistory if another backup has published meanwhile,
   // or if `list` does not match the group's log. After an error, some of the changes may have been
-  // made.
-  [[nodiscard]] Result<void> publish(const schema::BundleList& old, const schema::BundleList& list);
+  // made. Returns the new version.
+  [[nodiscard]] Result<WallTime> publish(const schema::BundleList& old,
+                                         const schema::BundleList& list);
   // Succeeds if a majority of the nodes can read this sublist of group 0 through their own
   // backup.url.
   [[nodiscard]] Result<void> probe(const schema::BundleRecord& sublist);
@@ -108,10 +112,6 @@ class ClusterReader {
 
   const SendRequest send_request_;
 };
-
-// Returns the number of the last recovery from a lost quorum in a copy of the cluster metadata, or
-// 0 if there was none. Fails with kCorrupt if the copy does not describe a cluster.
-[[nodiscard]] Result<std::uint64_t> recovery_in(const schema::GroupState& metadata);
 
 struct NamedStream {
   StreamId id;

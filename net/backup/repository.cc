@@ -14,7 +14,6 @@
 #include <iterator>
 #include <optional>
 #include <ranges>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -22,7 +21,6 @@
 #include <vector>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <memory>
 #include "net/backup/backup_crypto.h"
 #include "net/backup/bundle.h"
@@ -67,9 +65,6 @@ constexpr std::string_view kFromNewerVersion = "was written by a newer version o
 constexpr std::string_view kTierMarker = "\x08\x02";
 constexpr const char* kTierMarkerName =
     "99991231T-tier-7a53cc5deb60512f3dacacc7695dd5072077c6f4984dbedbff76e27092393b1c";
-// These files in backups/ are not named like backups, so objects() leaves them out.
-constexpr const char* kForkedName = "forked";
-constexpr const char* kResolvedName = "fork-resolved";
 
 std::unexpected<Error> from_newer_version(std::string_view path, std::string_view version = {}) {
   const std::string target = version.empty() ? "" : fmt::format(" to {} or later", version);
@@ -369,51 +364,19 @@ Result<void> BackupRepository::put_tier_marker() {
 }
 
 Result<void> BackupRepository::remove_tier_marker() {
-  TRY(remove(Part::kBackups, kForkedName));
-  TRY(remove(Part::kBackups, kResolvedName));
+  TRY(store_.remove(fmt::format("{}/{}", cluster_, kTierHeadFile)));
   return remove(Part::kBackups, kTierMarkerName);
 }
 
-Result<bool> BackupRepository::is_forked() {
-  const auto found = find(Part::kBackups, kForkedName);
-  if (found || found.error().code() == Errc::kNotFound) return found.has_value();
-  return std::unexpected(found.error());
+Result<std::optional<std::string>> BackupRepository::file(std::string_view name) {
+  const auto bytes = store_.get(fmt::format("{}/{}", cluster_, name));
+  if (!bytes && bytes.error().code() == Errc::kNotFound) return std::nullopt;
+  TRY(bytes);
+  return std::string(reinterpret_cast<const char*>(bytes->data()), bytes->size());
 }
 
-Result<void> BackupRepository::mark_forked() {
-  const std::string text = fork_warning() + "\n";
-  return store_.put(path_of(Part::kBackups) + "/" + kForkedName, std::as_bytes(std::span(text)));
-}
-
-Result<void> BackupRepository::resolve_fork() {
-  TRY_ASSIGN(names, backups());
-  const std::string text = fmt::format("{}\n", fmt::join(names, "\n"));
-  TRY(store_.put(path_of(Part::kBackups) + "/" + kResolvedName, std::as_bytes(std::span(text))));
-  return remove(Part::kBackups, kForkedName);
-}
-
-Result<std::set<std::string>> BackupRepository::resolved_backups() {
-  std::set<std::string> names;
-  const auto text = store_.get(path_of(Part::kBackups) + "/" + kResolvedName);
-  if (!text && is_corruption(text.error())) return names;
-  TRY(text);
-  std::string name;
-  for (const std::byte byte : *text) {
-    if (byte == std::byte{'\n'}) {
-      names.insert(std::exchange(name, {}));
-    } else {
-      name += static_cast<char>(byte);
-    }
-  }
-  return names;
-}
-
-std::string BackupRepository::fork_warning() const {
-  return fmt::format(
-      "nothing expires, because another cluster with this identity has written to this location, "
-      "or this one was rolled back or recovered from a lost quorum; once only one of them is "
-      "needed, stop the other, make a backup, and run 'logctl backups resume-expiry URL {}'",
-      cluster_);
+Result<void> BackupRepository::put_file(std::string_view name, std::string_view content) {
+  return store_.put(fmt::format("{}/{}", cluster_, name), std::as_bytes(std::span(content)));
 }
 
 Result<std::optional<Duration>> BackupRepository::retention_of(NodeId node) {

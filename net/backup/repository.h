@@ -10,6 +10,7 @@
 //                                    GroupState and BundleList
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
+//     CLUSTER/tier/head              TierHead: the copy of the cluster that may use the tier
 //     CLUSTER/retention/NODE         see retention_of(); microseconds, in decimal
 //
 // Format 2 is for clusters that offload records to the store, which is then called their tier. It
@@ -37,7 +38,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -58,6 +58,8 @@ namespace lignum::net {
 // The format that version 1.0 reads, and the newest format that this version reads.
 inline constexpr std::uint32_t kFirstBackupFormat = 1;
 inline constexpr std::uint32_t kBackupFormat = 2;
+
+inline constexpr std::string_view kTierHeadFile = "tier/head";
 
 // Formats a time for use in a backup name, such as "20261222T115252123456Z".
 [[nodiscard]] std::string backup_time(WallTime moment);
@@ -113,20 +115,13 @@ class BackupRepository {
   // Returns when the marker was last written, by the store's clock; nullopt if there is none.
   [[nodiscard]] Result<std::optional<WallTime>> tier_marker_time();
   [[nodiscard]] Result<void> put_tier_marker();
-  // Also removes the files that record a fork.
+  // Also removes the other files that describe the tier.
   [[nodiscard]] Result<void> remove_tier_marker();
 
-  // A tier is forked once two histories of the cluster have used it, such as a cluster and a clone
-  // of its disks. Neither knows what the other needs, so nothing expires until resolve_fork().
-  [[nodiscard]] Result<bool> is_forked();
-  [[nodiscard]] Result<void> mark_forked();
-  // Records the operator's word that only the history of the newest backup remains in use.
-  [[nodiscard]] Result<void> resolve_fork();
-  // Returns the backups that existed at the last resolve_fork(). Only the newest can reveal a new
-  // fork.
-  [[nodiscard]] Result<std::set<std::string>> resolved_backups();
-  // Tells the operator of a forked tier what to do.
-  [[nodiscard]] std::string fork_warning() const;
+  // These read and write a small file of the cluster's directory, such as kTierHeadFile. A missing
+  // one is nullopt.
+  [[nodiscard]] Result<std::optional<std::string>> file(std::string_view name);
+  [[nodiscard]] Result<void> put_file(std::string_view name, std::string_view content);
 
   // A node records its backup.retention here. That needs no seal, because it only prevents
   // deletions. The result is empty if the node has recorded none, and kCorrupt if it is malformed.

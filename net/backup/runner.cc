@@ -99,7 +99,8 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
                       .keys = backup.keys,
                       .pause_holder = backup.pause_holder,
                       .scheduled = backup.scheduled,
-                      .accepted_losses = backup.accepted_losses});
+                      .accepted_losses = backup.accepted_losses,
+                      .claims = backup.claims});
 }
 
 Result<Duration> read_publication_age(const ClientOptions& options, const std::atomic<bool>& stop) {

@@ -63,6 +63,7 @@ struct BackupRunOptions {
   bool scheduled = false;
   std::uint32_t pause_holder = 0;
   std::optional<BackupLosses> accepted_losses{};
+  bool claims = false;
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.

@@ -6,6 +6,8 @@
 #include <iterator>
 #include <set>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
 #include <fmt/format.h>
@@ -16,6 +18,8 @@
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/parse_proto.h"
+#include "net/proto/tier_head.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -38,18 +42,30 @@ bool has_offloaded_part(const schema::ShardEnd& shard) {
   return shard.local_start() > shard.start();
 }
 
+std::unexpected<Error> not_the_owner(std::string_view why) {
+  return fail(
+      Errc::kOtherHistory,
+      fmt::format("the tier belongs to another copy of this cluster, or to its state before "
+                  "a rollback ({}), so nothing is backed up or offloaded. If this is a "
+                  "clone, remove its backup.url. If it is the copy to keep, stop the others "
+                  "and run 'logctl backups create URL --claim'",
+                  why));
+}
+
 }  // namespace
 
 Result<void> TierPublisher::locate(const ClusterReader::Cluster& info) {
   deps_.outcome.backup.set_format(kFirstBackupFormat);
   if (info.feature_level < kTieringLevel) return {};
   TRY_ASSIGN(marked, deps_.repository.has_tier_marker());
-  had_marker_ = marked;
   if (!marked && !info.has_tiered_streams) return {};
   deps_.outcome.backup.set_format(kBackupFormat);
   // The listing must precede the reading of the tier versions. An object in it that this backup
   // does not publish was then written under a version that is obsolete afterward.
   TRY(deps_.objects.list());
+  // The head precedes them too, or a concurrent backup of this cluster would look like a clone's.
+  TRY_ASSIGN(head, deps_.repository.file(kTierHeadFile));
+  stored_head_ = std::move(head);
   // The object is new, so a copy of the bucket lacks it. It is encrypted like the bundles, so the
   // nodes also prove that they have the key.
   TRY_ASSIGN(times, deps_.cluster.times(kMetaGroup));
@@ -73,14 +89,15 @@ Result<void> TierPublisher::locate(const ClusterReader::Cluster& info) {
       fmt::format("this location is for offloaded records, but no majority of the nodes can read "
                   "it ({}); all nodes need it as their backup.url, with the same backup keys",
                   probed_.error().message()));
-  return marked || deps_.options.scheduled ? probed_ : Result<void>();
+  return marked || deps_.options.scheduled || deps_.options.claims ? probed_ : Result<void>();
 }
 
 std::int64_t TierPublisher::version_of(const schema::BundleList& tier) const {
   return publishes() ? tier.tier_version_us() : kIndependentVersion;
 }
 
-Result<void> TierPublisher::claim(const Groups& groups, const Newest& newest, WallTime name_time) {
+Result<void> TierPublisher::claim(const Groups& groups, const ClusterReader::Cluster& info,
+                                  bool is_independent) {
   if (!is_tiered()) return {};
   bool has_offloaded = false;
   std::vector<schema::ObjectName> sublists;
@@ -94,25 +111,39 @@ Result<void> TierPublisher::claim(const Groups& groups, const Newest& newest, Wa
   });
   // If the marker was deleted, the expiry of an independent copy would delete the tier.
   if (!publishes()) return is_listed ? probed_ : Result<void>();
-  TRY(detect_fork(groups, newest, name_time));
-  if (sublists.empty()) return deps_.repository.put_tier_marker();
+  // A group that cannot be read keeps its version in the head.
+  if (stored_head_ && !deps_.options.claims) {
+    if (!parse_proto(head_, *stored_head_)) return not_the_owner("the file tier/head is corrupt");
+    TRY(check_owner(groups, info.head));
+  }
+  *head_.mutable_hosts() = info.head.hosts();
+  head_.set_recovery(info.head.recovery());
+  for (const auto& [id, group] : groups)
+    (*head_.mutable_versions_us())[id.value()] = group.tier.tier_version_us();
   // A restored cluster has a tier before it has a backup, so the last backup cannot show this.
-  if (deps_.options.keys.empty() && !sublists.back().key_id().empty()) {
+  if (deps_.options.keys.empty() && !sublists.empty() && !sublists.back().key_id().empty()) {
     return fail(Errc::kInvalidArgument,
                 "the offloaded records are encrypted: specify the key file (backup.key_file, or "
                 "--key-file)");
   }
-  if (has_offloaded && !is_listed) TRY(check_not_elsewhere(sublists.back(), newest));
-  return deps_.repository.put_tier_marker();
+  if (has_offloaded && !is_listed && !sublists.empty())
+    TRY(check_not_elsewhere(sublists.back(), is_independent));
+  TRY(deps_.repository.put_tier_marker());
+  return put_head();
+}
+
+Result<void> TierPublisher::put_head() {
+  return publishes() ? deps_.repository.put_file(kTierHeadFile, head_.SerializeAsString())
+                     : Result<void>();
 }
 
 Result<void> TierPublisher::check_not_elsewhere(const schema::ObjectName& sublist,
-                                                const Newest& newest) {
+                                                bool is_independent) {
   const auto found = deps_.objects.confirm(sublist);
   if (found) return {};
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
   // Once a loss is accepted, expiry would delete what may be the last copy of those records.
-  if (!newest.name.empty() && !newest.backup.published()) {
+  if (is_independent) {
     return fail(Errc::kUnavailable,
                 "this location holds an independent backup, from which the nodes cannot read "
                 "offloaded records; copy the files from the previous backup.url. If they are lost, "
@@ -130,39 +161,23 @@ Result<void> TierPublisher::check_not_elsewhere(const schema::ObjectName& sublis
   return {};
 }
 
-Result<bool> TierPublisher::has_missed(const Groups& groups, const schema::BackupRecord& backup) {
-  if (!backup.published()) return false;
-  for (const schema::GroupBackup& group : backup.groups()) {
-    const auto now = groups.find(GroupId(group.group()));
-    if (!group.has_list() || now == groups.end()) continue;
-    // A publication sets a version that is later than its cutoff. If it may have failed, the group
-    // had at least the version that the backup has read.
-    std::int64_t reached = backup.cutoff_us();
-    if (!group.missing().empty()) {
-      const auto list = deps_.repository.list(group);
-      if (!list && !is_corruption(list.error())) return std::unexpected(list.error());
-      reached = list ? list->tier_version_us() : 0;
-    }
-    if (version_of(now->second.tier) < reached) return true;
+Result<void> TierPublisher::check_owner(const Groups& groups, const schema::TierHead& own) const {
+  // The metadata may have forgotten a stream or a longer retention. The groups then delete
+  // offloaded records like any others, so their versions show nothing.
+  if (head_.recovery() != own.recovery())
+    return not_the_owner("the cluster metadata was recovered from a lost quorum since then");
+  // A copy of the disks has the same versions until one of the two publishes, but it must not win
+  // that race. It can run as soon as a majority has started, and only those have new addresses.
+  int moved = 0;
+  for (const auto& [node, host] : head_.hosts()) {
+    if (own.hosts().contains(node)) moved += own.hosts().at(node) == host ? -1 : 1;
   }
-  return false;
-}
-
-Result<void> TierPublisher::detect_fork(const Groups& groups, const Newest& newest,
-                                        WallTime name_time) {
-  TRY_ASSIGN(forked, deps_.repository.is_forked());
-  if (!forked) {
-    // That backup was read before the versions, so it cannot be a concurrent one of this cluster.
-    TRY_ASSIGN(missed, has_missed(groups, newest.backup));
-    if (!missed) return {};
-    TRY_ASSIGN(resolved, deps_.repository.resolved_backups());
-    // The operator has chosen the history of the newest backup, so it still counts. But one with
-    // another signer and a time in the future stays the newest, and would stop expiry for good.
-    const bool stays_newest = backup_name_time(newest.backup) > name_time;
-    if (stays_newest && resolved.contains(newest.name)) return {};
-    TRY(deps_.repository.mark_forked());
+  if (moved > 0) return not_the_owner("most of its nodes ran on other hosts");
+  for (const auto& [id, group] : groups) {
+    const auto reached = head_.versions_us().find(id.value());
+    if (reached != head_.versions_us().end() && group.tier.tier_version_us() < reached->second)
+      return not_the_owner(fmt::format("group {} lacks its last backup", id.value()));
   }
-  deps_.outcome.warnings.push_back(deps_.repository.fork_warning());
   return {};
 }
 
@@ -204,7 +219,10 @@ BackupStep<void> TierPublisher::publish(const schema::BundleList& old,
     return {};
   }
   const auto published = deps_.cluster.publish(old, copied.list);
-  if (published) return {};
+  if (published) {
+    (*head_.mutable_versions_us())[copied.list.group()] = to_micros(*published);
+    return {};
+  }
   if (published.error().code() == Errc::kCancelled) return std::unexpected(published.error());
   copied.missing = fmt::format("cannot publish to group {}: {}", copied.list.group(),
                                published.error().message());

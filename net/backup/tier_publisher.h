@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -15,15 +16,15 @@
 #include "net/backup/raft_group_backup.h"
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/tier_head.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/time.h"
 #include "raft/base/types.h"
 
 namespace lignum::net {
 
 // Serves one attempt of a backup, which calls locate(), then claim() once it has read the groups,
-// and publish() for each group that it has copied. The order of their requests keeps a concurrent
-// expiry from deleting a published object (invariant E11). Not thread-safe, and blocks.
+// publish() for each group that it has copied, and put_head(). The order of their requests keeps a
+// concurrent expiry from deleting a published object (invariant E11). Not thread-safe, and blocks.
 class TierPublisher {
  public:
   // The references must outlive the publisher. It sets the format of `outcome.backup` and whether
@@ -43,7 +44,6 @@ class TierPublisher {
   // True if the backup has format 2. If it does not publish, it is an independent copy.
   [[nodiscard]] bool is_tiered() const { return record().format() > kFirstBackupFormat; }
   [[nodiscard]] bool publishes() const { return record().published(); }
-  [[nodiscard]] bool had_marker() const { return had_marker_; }
   // Returns the tier version for the new objects of a group whose sublists are `tier`.
   [[nodiscard]] std::int64_t version_of(const schema::BundleList& tier) const;
 
@@ -53,16 +53,11 @@ class TierPublisher {
     const schema::BundleList& tier;
   };
   using Groups = std::map<GroupId, Group>;
-  // The newest readable backup in the store, under any signature: a clone may have another token.
-  struct Newest {
-    // Empty if there is none.
-    std::string name;
-    schema::BackupRecord backup;
-  };
-  // Compares the decision of locate() with the groups' sublists, looks for a fork, and writes the
-  // marker. `newest` must have been read before the groups. This backup's name will have a time of
-  // at least `name_time`.
-  [[nodiscard]] Result<void> claim(const Groups& groups, const Newest& newest, WallTime name_time);
+  // Compares the decision of locate() with the groups' sublists, and writes the marker and the
+  // head. `info` must have been read after the groups. Fails with kOtherHistory if another copy of
+  // the cluster owns the tier. `is_independent`: the newest backup in the store was not published.
+  [[nodiscard]] Result<void> claim(const Groups& groups, const ClusterReader::Cluster& info,
+                                   bool is_independent);
 
   // The records that a copy of a group could not read.
   struct Damage {
@@ -82,20 +77,22 @@ class TierPublisher {
   // `may_restart`, this one starts again.
   [[nodiscard]] BackupStep<void> publish(const schema::BundleList& old,
                                          RaftGroupBackup::Copied& copied, bool may_restart);
+  // Records the publications in the head, which shuts out every copy of the cluster that lacks
+  // them.
+  [[nodiscard]] Result<void> put_head();
 
  private:
   [[nodiscard]] const schema::BackupRecord& record() const { return deps_.outcome.backup; }
-  // Marks the tier as forked if a group lacks a publication that the store knows of. This must
-  // precede the backup's own publications, after which the tier versions no longer show it.
-  [[nodiscard]] Result<void> detect_fork(const Groups& groups, const Newest& newest,
-                                         WallTime name_time);
-  [[nodiscard]] Result<bool> has_missed(const Groups& groups, const schema::BackupRecord& backup);
+  // Fails unless the head in the store may have been written by this history of the cluster.
+  [[nodiscard]] Result<void> check_owner(const Groups& groups, const schema::TierHead& own) const;
   // Fails if records are offloaded, the store has none of their objects, and that is not accepted.
   [[nodiscard]] Result<void> check_not_elsewhere(const schema::ObjectName& sublist,
-                                                 const Newest& newest);
+                                                 bool is_independent);
 
   const Deps deps_;
-  bool had_marker_ = false;
+  // The head as locate() has found it, and as this backup writes it.
+  std::optional<std::string> stored_head_;
+  schema::TierHead head_;
   // Why the store cannot be the tier.
   Result<void> probed_;
   std::map<std::uint64_t, std::string> stream_names_;

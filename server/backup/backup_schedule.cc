@@ -226,9 +226,13 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
 
 Result<bool> BackupSchedule::Worker::is_publication_due(storage::ObjectStore& store,
                                                         const Node& node) {
+  net::BackupRepository repository(store, cluster_);
+  TRY_ASSIGN(marked, repository.tier_marker_time());
+  if (!marked) return false;
+  // This shows `logctl backups` that the cluster is running, however long its interval is.
+  TRY_ASSIGN(now, store.now());
+  if (*marked + kHour < now) TRY(repository.put_tier_marker());
   if (Clock::now() < next_publication_) return false;
-  TRY_ASSIGN(has_tier, net::BackupRepository(store, cluster_).has_tier_marker());
-  if (!has_tier) return false;
   const auto age = net::read_publication_age(node.client, interrupted_);
   // If one group is unavailable, the others still need their backup.
   if (!age) return !interrupted_;
@@ -344,9 +348,7 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const Node
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
   const auto longest = longest_retention(repository, node);
-  Duration keep = longest.value_or(own_retention());
-  // If this is a clone, the original needs their last common backup until it has made its next one.
-  if (newest.backup.published()) keep = std::max<Duration>(keep, 2 * options_.backup_interval);
+  const Duration keep = longest.value_or(own_retention());
   const auto expired =
       longest ? net::expire_backups(repository, newest.name, keep, newest.listed_before)
               : std::unexpected(longest.error());

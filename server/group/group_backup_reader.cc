@@ -33,6 +33,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "server/state/shard/tier_table.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
@@ -87,7 +88,8 @@ std::optional<std::string> backup_value(std::string_view key, std::string_view v
   if (key == "c") {
     schema::ClusterRecord record;
     if (!parse_proto(record, value)) return std::nullopt;
-    record.clear_nodes();
+    // A restore discards the nodes, but their hosts decide who owns a tier.
+    if (FeatureLevel(record.feature_level()) < kTieringLevel) record.clear_nodes();
     return record.SerializeAsString();
   }
   return std::string(value);

@@ -156,7 +156,7 @@ def proto_fields(path):
             blocks.append((block[1], block[2], level))
         elif code == "}":
             blocks.pop()
-        elif field := re.fullmatch(r"(?:(optional|repeated) )?(?:([\w.]+) )?(\w+) = (\d+);", code):
+        elif field := re.fullmatch(r"(?:(optional|repeated) )?(?:([\w.]+|map<.+>) )?(\w+) = (\d+);", code):
             label, kind, name, tag = field.groups()
             label = label or {"message": "singular", "oneof": "oneof", "enum": "enum"}[blocks[-1][0]]
             yield ProtoField(f"proto {path.name} {scope} {tag} {label} {kind or 'value'}", path.name, number,

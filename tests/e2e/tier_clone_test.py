@@ -1,4 +1,4 @@
-"""Expiry spares the backups that a clone, a recovered cluster or another node still needs.
+"""Only one copy of a cluster uses its tier, and expiry spares the backups that another node still needs.
 
 Usage: tier_clone_test.py PROGRAMS [TEST...]
 """
@@ -14,7 +14,7 @@ import unittest
 import secrets_test
 from secrets_test import wait_for
 
-WARNING = "another cluster with this identity"
+REFUSAL = "belongs to another copy of this cluster"
 
 
 class Clone(secrets_test.Case):
@@ -25,7 +25,7 @@ class Clone(secrets_test.Case):
         self.original = self.start("original", "--backup-url", self.store)
         self.original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
         wait_for(lambda: " stored in " in self.original.log(), self.original.log)
-        self.assertNotIn(WARNING, self.back_up(self.original, "--retention", "1d"))
+        self.back_up(self.original, "--retention", "1d")
         self.original.stop()
         shutil.copytree(self.original.data, self.directory / "clone")
         self.clone = self.start("clone", "--backup-url", self.store)
@@ -35,20 +35,28 @@ class Clone(secrets_test.Case):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stderr
 
-    def offload_while_backing_up(self, node):
-        def is_offloaded():
-            self.back_up(node)
-            shard = json.loads(self.original.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
-            return shard.get("tier", {}).get("offloaded_records") == 1
+    def assert_refused(self, node):
+        files = set(self.store.glob("*/*/*"))
+        done = node.run("backups", "create", self.store, "--retention", "1ms")
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(REFUSAL, done.stderr)
+        self.assertLessEqual(files, set(self.store.glob("*/*/*")))
 
-        self.assertTrue(self.original.start())
-        self.original.logctl("append", "app", stdin="only here\n")
-        wait_for(is_offloaded, self.original.log)
-
-    def test_backups_of_the_clone_do_not_postpone_those_of_the_original(self):
-        self.original.flags += ("--backup-interval", "3s")
+    def test_refused_copy_says_so_although_the_backups_are_recent(self):
         self.back_up(self.clone)
-        self.offload_while_backing_up(self.clone)
+        self.original.flags += ("--backup-interval", "3s")
+        self.assertTrue(self.original.start())
+        wait_for(lambda: self.back_up(self.clone) is not None and REFUSAL in self.original.run("status").stdout,
+                 self.original.log)
+
+    def test_clone_on_another_host_is_refused_while_the_original_is_silent(self):
+        self.clone.stop()
+        self.clone.flags += ("--advertise", f"localhost:{self.clone.port}")
+        self.assertTrue(self.clone.start())
+        wait_for(lambda: "localhost" in self.clone.run("status", "-o", "json").stdout)
+        self.assert_refused(self.clone)
+        self.assertTrue(self.original.start())
+        self.back_up(self.original)
 
     def test_policy_tiers_no_stream_in_a_clone_without_the_location(self):
         self.clone.logctl("policies", "add", "new-*", "--local-retention", "1h")
@@ -58,51 +66,34 @@ class Clone(secrets_test.Case):
         self.clone.logctl("streams", "create", "new-app")
         self.assertNotIn("local_retention_ms", self.clone.logctl("streams", "describe", "new-app", "-o", "json"))
 
-    def test_clone_does_not_expire_the_records_of_the_original(self):
-        self.offload_while_backing_up(self.original)
+    def test_only_the_owner_expires_records(self):
+        def is_offloaded():
+            self.back_up(self.original)
+            shard = json.loads(self.original.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
+            return shard.get("tier", {}).get("offloaded_records") == 1
+
+        self.assertTrue(self.original.start())
+        self.original.logctl("append", "app", stdin="only here\n")
+        wait_for(is_offloaded, self.original.log)
         # Expiry spares new objects in any case.
         for path in self.store.glob("*/data/*"):
             os.utime(path, (1, 1))
-        messages = [self.back_up(self.clone, "--retention", "1ms") for _ in range(3)]
+        self.assert_refused(self.clone)
         self.assertEqual(self.original.logctl("read", "app", "-o", "raw"), "only here\n")
-        for message in messages:
-            self.assertIn(WARNING, message)
-        self.original.stop()
-        resume = "backups", "resume-expiry", self.store, next(self.store.glob("*/data")).parent.name
-        self.assertNotEqual(self.clone.run(*resume).returncode, 0)
-        self.clone.logctl(*resume, "--yes")
+        self.assertNotEqual(self.clone.run("backups", "create", self.store, "--claim").returncode, 0)
+        self.back_up(self.clone, "--claim", "--yes")
+        self.assert_refused(self.original)
         self.assertRegex(self.back_up(self.clone, "--retention", "1ms"), r"^deleted \d+ old backups")
-        self.assertTrue(self.original.start())
-        # Even a backup that fails reveals that the original is still in use.
-        self.original.run("backups", "create", self.store)
-        self.assertIn(WARNING, self.back_up(self.clone))
-
-    def test_resuming_does_not_cover_a_later_rollback(self):
-        self.back_up(self.clone)
-        self.clone.stop()
-        self.offload_while_backing_up(self.original)
-        self.assertIn(WARNING, self.back_up(self.original))
-        self.original.stop()
-        cluster = next(self.store.glob("*/data")).parent.name
-        self.original.logctl("backups", "resume-expiry", self.store, cluster, "--yes")
-        backups = set(self.store.glob("*/backups/2*"))
-        self.assertTrue(self.clone.start())
-        message = self.back_up(self.clone, "--retention", "1ms")
-        self.assertLess(backups, set(self.store.glob("*/backups/2*")), message)
-        self.assertIn(WARNING, message)
 
 
 class Recovery(secrets_test.Case):
     def test_backups_of_a_forgotten_stream_do_not_expire(self):
-        self.check_forgotten_stream(resumed=False)
-
-    def test_resuming_does_not_cover_a_later_recovery(self):
-        self.check_forgotten_stream(resumed=True)
+        self.check_forgotten_stream()
 
     def test_objects_of_an_interrupted_backup_do_not_expire(self):
-        self.check_forgotten_stream(resumed=False, interrupted=True)
+        self.check_forgotten_stream(interrupted=True)
 
-    def check_forgotten_stream(self, resumed, interrupted=False):
+    def check_forgotten_stream(self, interrupted=False):
         store = self.directory / "store"
         store.mkdir()
         survivor, *lost = self.start_three("--backup-url", store)
@@ -115,13 +106,8 @@ class Recovery(secrets_test.Case):
         survivor.logctl("append", "app", stdin="only here\n")
         survivor.logctl("backups", "create", store)
         wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
-        directory = next(store.glob("*/data")).parent
-        resume = "backups", "resume-expiry", store, directory.name, "--yes"
         for node in (*lost, survivor):
             node.stop()
-        if resumed:
-            (directory / "backups/forked").touch()
-            survivor.logctl(*resume)
         if interrupted:
             for path in store.glob("*/backups/2*"):
                 path.unlink()
@@ -141,13 +127,11 @@ class Recovery(secrets_test.Case):
 
         backups = set(store.glob("*/backups/2*"))
         expire = "backups", "create", store, "--retention", "1ms"
-        message = wait_for(lambda: (done := survivor.run(*expire)).returncode == 0 and done, survivor.log).stderr
-        self.assertLess(backups, set(store.glob("*/backups/2*")), message)
-        self.assertLess(objects, set(store.glob("*/data/*")), message)
-        self.assertIn(WARNING, message)
-        survivor.logctl(*resume)
-        for _ in range(2):
-            self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
+        wait_for(lambda: REFUSAL in survivor.run(*expire).stderr, survivor.log)
+        self.assertEqual(backups, set(store.glob("*/backups/2*")))
+        self.assertLessEqual(objects, set(store.glob("*/data/*")))
+        survivor.logctl("backups", "create", store, "--claim", "--yes")
+        self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
 
 
 class DifferingRetention(secrets_test.Case):

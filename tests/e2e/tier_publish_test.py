@@ -69,6 +69,8 @@ class Publishing(secrets_test.Case):
         self.node = survivor
         self.assertTrue(survivor.start())
         survivor.logctl("append", "app", stdin="kept\n")
+        self.assertIn("--claim", survivor.run("backups", "create", self.store).stderr)
+        self.assertIn(survivor.run("backups", "create", self.store, "--claim", "--yes").returncode, (0, UNHEALTHY))
         self.offload()
         self.assertEqual(survivor.logctl("read", "app", "-o", "raw"), LINES + "kept\n")
 

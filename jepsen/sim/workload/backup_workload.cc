@@ -281,6 +281,9 @@ Result<net::BackupResult> BackupWorkload::run_job() {
   TierChecker::Versions versions;
   if (tier_ != nullptr) {
     options = tier_->draw_options();
+    // After a recovery from a lost quorum, the operator must claim the tier. In any other run, a
+    // refusal is a false alarm, and must fail the run.
+    options.claims = world_.faults.contains("quorum lost");
     versions = tier_->checker().versions();
   }
   TRY_ASSIGN(outcome, net::make_backup(cluster, store_, options));
@@ -320,16 +323,6 @@ bool BackupWorkload::settle_tier() {
   constexpr int kRoundsMax = 10;
   std::string problem;
   for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
-    // A recovery from a lost quorum stops expiry until the operator resumes it after a backup. In
-    // any other run, a tier that counts as forked is a false alarm, and its garbage must fail the
-    // run.
-    net::BackupRepository repository(store_, kSimulatedCluster.text(), keys());
-    const auto resumed =
-        world_.faults.contains("quorum lost") ? repository.resolve_fork() : Result<void>();
-    if (!resumed) {
-      world_.violate(Verdict::kLiveness, "expiry does not resume: " + resumed.error().message());
-      return false;
-    }
     store_.clock += kKeepMax + kDay;
     const auto outcome = run_job();
     if (!outcome) {

@@ -980,7 +980,7 @@ TEST_F(BackupTest, ContainsExpectedKindsOfStatePairs) {
       if (pair.key() != "c") continue;
       schema::ClusterRecord record;
       ASSERT_TRUE(record.ParseFromString(pair.value()));
-      EXPECT_EQ(record.nodes_size(), 0);
+      EXPECT_EQ(record.nodes_size(), 3);
     }
   }
   // The cluster, shards, and streams.

@@ -25,7 +25,8 @@
 #include "net/backup/verify.h"
 #include "net/proto/backup.pb.h"
 #include "net/proto/client.pb.h"
-#include "net/tls/cluster_keys.h"
+#include "net/proto/parse_proto.h"
+#include "net/proto/tier_head.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
@@ -225,57 +226,73 @@ TEST_F(PublishTest, OffloadedRecordsSurviveExpiryAndAreNotCopiedAgain) {
   EXPECT_EQ(bytes_of(0), bytes);
 }
 
-TEST_F(PublishTest, MissedPublicationStopsExpiryUntilTheOperatorDecides) {
-  offload();
-  schema::BackupRecord foreign = back_up().backup;
-  // Without a readable list, only the check before a publication can find this backup.
-  foreign.mutable_groups(1)->mutable_list()->set_sha256(std::string(32, 'x'));
-  foreign.set_cutoff_us(tier().tier_version_us() + 1);
-  auto own = repository();
-  ASSERT_TRUE(own.put_backup(foreign, [this](const auto& digest) { return reader.sign(digest); }));
-  for (int year = 0; year < 2; ++year) {
-    store->clock += 365 * kDay;
-    const net::BackupResult made = back_up();
-    EXPECT_THAT(made.warnings, ::testing::Contains(own.fork_warning()));
-    EXPECT_FALSE(net::expire_backups(own, made.name, kDay, made.listed_before));
+class OwnerTest : public PublishTest {
+ protected:
+  schema::TierHead head() {
+    schema::TierHead stored;
+    EXPECT_TRUE(parse_proto(stored, repository().file(net::kTierHeadFile)->value_or("")));
+    return stored;
   }
-  ASSERT_TRUE(own.resolve_fork());
+  void put(const schema::TierHead& stored) {
+    ASSERT_TRUE(repository().put_file(net::kTierHeadFile, stored.SerializeAsString()));
+  }
+  void expect_refusal_until_claim(const std::string& why) {
+    const auto objects = store->objects;
+    const std::int64_t version = tier().tier_version_us();
+    store->clock += 365 * kDay;
+    EXPECT_THAT(failure_in(*store), HasSubstr(why));
+    EXPECT_TRUE(store->objects == objects);
+    EXPECT_EQ(tier().tier_version_us(), version);
+    options.claims = true;
+    back_up();
+    options.claims = false;
+    expect_intact();
+  }
+};
+
+TEST_F(OwnerTest, CopyThatLacksAPublicationIsRefused) {
+  offload();
+  schema::TierHead foreign = head();
+  ASSERT_EQ(foreign.versions_us().at(kData.value()), tier().tier_version_us());
+  ++foreign.mutable_versions_us()->at(kData.value());
+  put(foreign);
+  expect_refusal_until_claim("group 1 lacks its last backup");
+}
+
+TEST_F(OwnerTest, CopyOnOtherHostsIsRefusedAlthoughItIsFirst) {
+  offload();
+  schema::TierHead foreign = head();
+  ASSERT_EQ(foreign.hosts_size(), 3);
+  // The third node of the clone has not started yet.
+  (*foreign.mutable_hosts())[1] = (*foreign.mutable_hosts())[2] = "production";
+  put(foreign);
+  expect_refusal_until_claim("other hosts");
+}
+
+TEST_F(OwnerTest, NodesMayMoveOrBeReplaced) {
+  offload();
+  schema::TierHead earlier = head();
+  (*earlier.mutable_hosts())[1] = "elsewhere";
+  put(earlier);
+  expect_intact();
+  earlier.clear_hosts();
+  (*earlier.mutable_hosts())[9] = "removed";
+  put(earlier);
   expect_intact();
 }
 
-TEST_F(PublishTest, TwoBackupsOfOneVersionStopExpiryHoweverOldTheyAre) {
-  schema::BackupRecord twin = back_up().backup;
-  twin.set_cutoff_us(twin.cutoff_us() - 1);
-  auto own = repository();
-  ASSERT_TRUE(own.put_backup(twin, [this](const auto& digest) { return reader.sign(digest); }));
-  store->clock += 365 * kDay;
-  const net::BackupResult made = back_up();
-  EXPECT_FALSE(net::expire_backups(own, made.name, kDay, made.listed_before));
-  EXPECT_TRUE(own.is_forked().value());
-  ASSERT_TRUE(own.resolve_fork());
-  expect_intact();
+TEST_F(OwnerTest, RecoveredMetadataIsRefused) {
+  offload();
+  schema::TierHead earlier = head();
+  earlier.set_recovery(7);
+  put(earlier);
+  expect_refusal_until_claim("lost quorum");
 }
 
-TEST_F(PublishTest, TwinOfTheChosenBackupStopsExpiryAgain) {
-  schema::BackupRecord twin = back_up().backup;
-  auto own = repository();
-  ASSERT_TRUE(own.resolve_fork());
-  twin.set_cutoff_us(twin.cutoff_us() + 1);
-  const auto name = own.put_backup(twin, [this](const auto& it) { return reader.sign(it); });
-  EXPECT_FALSE(net::expire_backups(own, name.value(), kDay));
-  EXPECT_TRUE(own.is_forked().value());
-}
-
-TEST_F(PublishTest, ExpiryResumesDespiteAForeignBackupFromTheFuture) {
-  schema::BackupRecord foreign = back_up().backup;
-  const auto keys = net::ClusterKeys::derive(std::string(64, 'f')).value();
-  foreign.set_cluster_key(keys->public_key());
-  foreign.set_cutoff_us(to_micros(wall_time(foreign.cutoff_us()) + 365 * kDay));
-  auto own = repository();
-  ASSERT_TRUE(own.put_backup(foreign, [&](const auto& it) { return keys->sign_backup(it); }));
-  EXPECT_THAT(back_up().warnings, ::testing::Contains(own.fork_warning()));
-  ASSERT_TRUE(own.resolve_fork());
-  expect_intact();
+TEST_F(OwnerTest, CorruptHeadNamesNoOwner) {
+  offload();
+  ASSERT_TRUE(repository().put_file(net::kTierHeadFile, "\xff"));
+  expect_refusal_until_claim("corrupt");
 }
 
 TEST_F(PublishTest, UnchangedPublicationShutsOutEarlierVersion) {
