@@ -399,7 +399,6 @@ lignum_library(lignum_restore FRONT_END
   SOURCES
     backup/backup_tier_store.cc
     backup/restore.cc
-    backup/tier_copier.cc
   PUBLIC lignum_backup lignum_group)
 
 # The logd process: startup and shutdown.

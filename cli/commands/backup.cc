@@ -512,6 +512,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   // The exit status is about the new backup.
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) terminal.error("could not delete old backups: " + error);
+  if (expired && !expired->held.empty()) terminal.status("warning: " + expired->held);
   if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
   return ExitCode::kOk;
 }

@@ -801,6 +801,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
 	location, they have no other copy, and *--including-tier* is required. A cluster that has written
 	to its tier within three days may still be running, so deleting that tier also needs *--now*.
+	The command always refuses while a restored cluster is still copying that tier.
 
 # ENVIRONMENT
 

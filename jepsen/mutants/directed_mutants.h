@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 74> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 76> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -472,6 +472,21 @@ inline constexpr std::array<MutantDescription, 74> kDirectedMutants = {{
      .place = "net/backup/tier_publisher.cc check_owner",
      .bug = "recovered metadata lets the backups of a forgotten stream expire",
      .test = "OwnerTest.RecoveredMetadataIsRefused"},
+    {.mutant = Mutant::kExpiryIgnoresHolds,
+     .name = "expiry-ignores-holds",
+     .place = "net/backup/backup_retention.cc run",
+     .bug = "expiry deletes objects that a restored cluster has yet to copy",
+     .test = "TierRestore.ExpiryOfTheSourceSparesWhatIsHeld"},
+    {.mutant = Mutant::kHoldEndsEarly,
+     .name = "hold-ends-early",
+     .place = "net/backup/backup_retention.cc copy_inherited",
+     .bug = "a restored cluster leaves its parent although its backup is incomplete",
+     .test = "TierRestore.DependencyOutlastsAnIncompleteBackupAndAFailedRelease"},
+    {.mutant = Mutant::kDeletedRecordsStay,
+     .name = "deleted-records-stay",
+     .place = "net/backup/raft_group_backup.cc choose",
+     .bug = "a bundle keeps deleted records for as long as its others live",
+     .test = "PublishTest.DeletedRecordsLeaveALiveBundleAfterThirtyDays"},
 }};
 
 }  // namespace lignum

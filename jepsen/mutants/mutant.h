@@ -207,6 +207,8 @@ enum class Mutant : std::uint8_t {
   kStaleCopyPublishes,
   kFirstCloneWins,
   kRecoveryKeepsTier,
+  kExpiryIgnoresHolds,
+  kHoldEndsEarly,
 };
 
 #ifdef LIGNUM_MUTANTS

@@ -569,6 +569,9 @@ BackupStep<schema::GroupBackup> BackupJob::copy(GroupId group, const Source& sou
 }
 
 BackupStep<void> BackupJob::lock_objects(Duration period) {
+  // The locks must wait until the objects are here.
+  TRY_ASSIGN(parent, repository_.parent());
+  if (parent) return {};
   TRY_ASSIGN(now, store_.now());
   const auto until = objects_.lock_needed(now, period);
   const auto is_refusal = [](Errc code) {

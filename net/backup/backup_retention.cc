@@ -1,6 +1,7 @@
 #include "net/backup/backup_retention.h"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -17,6 +18,7 @@
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -30,6 +32,135 @@ namespace {
 constexpr Duration kRepeatIncomplete = kHour;
 // Allowed clock skew between the servers of one store.
 constexpr Duration kStoreSkew = kMinute;
+
+using Part = BackupRepository::Part;
+
+bool is_recent(const storage::StoredObject& object, WallTime now) {
+  return object.written + storage::kUnfinishedExpiry > now;
+}
+
+// Finds out which of some objects a directory still needs.
+class Needs {
+ public:
+  explicit Needs(BackupRepository& repository) : repository_(repository) {}
+
+  // The objects in question. The methods take out the needed ones.
+  std::set<std::string> unneeded;
+  // If set, receives every needed object. A sublist that is gone then only sets `skipped`.
+  std::function<void(const schema::ObjectName&)> on_needed;
+  bool skipped = false;
+
+  Result<void> keep(const schema::GroupBackup& group) {
+    keep(group.state());
+    keep(group.list());
+    if (!group.has_list() || (unneeded.empty() && !on_needed)) return {};
+    if (lists_read_.contains(group.list().sha256())) return {};
+    TRY_ASSIGN(list, repository_.list(group));
+    TRY(keep(list));
+    lists_read_.insert(group.list().sha256());
+    return {};
+  }
+
+  Result<void> retain_for_open_backups(WallTime now) {
+    TRY_ASSIGN(files, repository_.objects(Part::kOpen));
+    for (const auto& [name, object] : files) {
+      if (!is_recent(object, now)) continue;
+      const auto open = repository_.open_backup(name);
+      if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
+      if (!open) continue;
+      TRY(keep_readable(open->lists()));
+      TRY(keep_readable(open->base()));
+    }
+    return {};
+  }
+
+  Result<void> retain_for_backups(const std::string& newest) {
+    TRY_ASSIGN(names, repository_.backups());
+    // The store may not list it yet.
+    names.insert(names.begin(), newest);
+    for (const std::string& name : names) {
+      const auto backup = repository_.backup(name);
+      // Another process has deleted it concurrently.
+      if (!backup && backup.error().code() == Errc::kNotFound && name != newest) continue;
+      TRY(backup);
+      for (const schema::GroupBackup& group : backup->groups()) TRY(keep(group));
+    }
+    return {};
+  }
+
+  // A hold must be read after the backups were removed: inherit_tier() looks for its backup after
+  // it has written the hold.
+  Result<void> retain_for_heirs() {
+    TRY_ASSIGN(holds, repository_.objects(Part::kHolds));
+    for (const auto& [heir, object] : holds) {
+      TRY_ASSIGN(hold, repository_.file(Part::kHolds, heir));
+      schema::BackupRecord backup;
+      if (hold && !parse_proto(backup, *hold))
+        return fail(Errc::kCorrupt, "the hold of cluster " + heir + " is corrupt");
+      for (const schema::GroupBackup& group : backup.groups()) TRY(keep(group));
+    }
+    return {};
+  }
+
+ private:
+  void keep(const schema::ObjectName& object) {
+    unneeded.erase(BackupRepository::name_of(object));
+    if (on_needed && object.bytes() > 0) on_needed(object);
+  }
+
+  void keep(const schema::BundleRecord& record) {
+    for (const schema::ObjectName& object : objects_of(record)) keep(object);
+  }
+
+  Result<void> keep(const schema::BundleList& list) {
+    for (const schema::BundleRecord& record : list.bundles()) {
+      keep(record);
+      if (!is_sublist(record) || lists_read_.contains(record.object().sha256())) continue;
+      const auto bundles = repository_.bundles_of(GroupId(list.group()), record);
+      if (!bundles && on_needed && bundles.error().code() == Errc::kNotFound) {
+        skipped = true;
+        continue;
+      }
+      TRY(bundles);
+      for (const schema::BundleRecord& bundle : *bundles) keep(bundle);
+      lists_read_.insert(record.object().sha256());
+    }
+    return {};
+  }
+
+  // Corruption is ignored here, because a backup copies again whatever it cannot reuse.
+  template <class Lists>
+  Result<void> keep_readable(const Lists& lists) {
+    for (const auto& list : lists) {
+      if (auto kept = keep(list); !kept && !is_corruption(kept.error())) return kept;
+    }
+    return {};
+  }
+
+  BackupRepository& repository_;
+  // The hashes of the lists and sublists whose objects are kept.
+  std::set<std::string> lists_read_;
+};
+
+// Tells the operator how a hold ends.
+std::string describe_hold(const BackupRepository& repository, const std::string& heir) {
+  return fmt::format(
+      "cluster {0} was restored from these backups, and holds them until it has copied their tier. "
+      "If it is gone, run 'logctl backups delete' for it. Delete the file {1}/holds/{0} only if it "
+      "has no backups left, or has logged 'the tier is copied'",
+      heir, repository.cluster());
+}
+
+// Ends the dependency on the parent. If its location is read-only, a hold remains and is reported
+// there.
+Result<void> leave_parent(BackupRepository& repository) {
+  const auto parent = repository.parent();
+  if (parent && *parent) {
+    const auto removed = (*parent)->remove(Part::kHolds, repository.cluster());
+    if (!removed && removed.error().may_retry()) return removed;
+  }
+  return repository.remove(Part::kTier, kTierParentFile);
+}
 
 class Expiry {
  public:
@@ -45,11 +176,17 @@ class Expiry {
     TRY(repository_.check_open_versions(open));
     TRY(remove_backups_before(now_ - keep));
     for (const auto& [name, object] : data) {
-      if (!is_recent(object)) unneeded_.insert(name);
+      if (!is_recent(object, now_)) needs_.unneeded.insert(name);
     }
     // The order matters: a finishing backup writes its own file before it removes those in open/.
-    TRY(retain_for_open_backups());
-    const auto known = retain_for_backups();
+    TRY(needs_.retain_for_open_backups(now_));
+    auto known = needs_.retain_for_backups(newest_);
+    const std::size_t unneeded = needs_.unneeded.size();
+    if (known) known = needs_.retain_for_heirs();
+    if (!known || needs_.unneeded.size() < unneeded) {
+      TRY_ASSIGN(holds, repository_.objects(Part::kHolds));
+      if (!holds.empty()) expired_.held = describe_hold(repository_, holds.begin()->first);
+    }
     if (known) {
       TRY(remove_objects());
     } else if (is_corruption(known.error())) {
@@ -62,12 +199,6 @@ class Expiry {
   }
 
  private:
-  using Part = BackupRepository::Part;
-
-  [[nodiscard]] bool is_recent(const storage::StoredObject& object) const {
-    return object.written + storage::kUnfinishedExpiry > now_;
-  }
-
   // Interprets the result of a deletion. False if the store refuses, as Object Lock does.
   Result<bool> is_removed(const Result<void>& removed) {
     if (removed) return true;
@@ -102,70 +233,6 @@ class Expiry {
     return {};
   }
 
-  void keep(const schema::BundleRecord& record) {
-    for (const schema::ObjectName& object : objects_of(record)) {
-      unneeded_.erase(BackupRepository::name_of(object));
-    }
-  }
-
-  Result<void> keep(const schema::BundleList& list) {
-    for (const schema::BundleRecord& record : list.bundles()) {
-      keep(record);
-      if (!is_sublist(record) || lists_read_.contains(record.object().sha256())) continue;
-      TRY_ASSIGN(bundles, repository_.bundles_of(GroupId(list.group()), record));
-      for (const schema::BundleRecord& bundle : bundles) keep(bundle);
-      lists_read_.insert(record.object().sha256());
-    }
-    return {};
-  }
-
-  Result<void> keep(const schema::GroupBackup& group) {
-    unneeded_.erase(BackupRepository::name_of(group.state()));
-    unneeded_.erase(BackupRepository::name_of(group.list()));
-    if (!group.has_list() || unneeded_.empty()) return {};
-    if (lists_read_.contains(group.list().sha256())) return {};
-    TRY_ASSIGN(list, repository_.list(group));
-    TRY(keep(list));
-    lists_read_.insert(group.list().sha256());
-    return {};
-  }
-
-  // Corruption is ignored here, because a backup copies again whatever it cannot reuse.
-  template <class Lists>
-  Result<void> keep_readable(const Lists& lists) {
-    for (const auto& list : lists) {
-      if (auto kept = keep(list); !kept && !is_corruption(kept.error())) return kept;
-    }
-    return {};
-  }
-
-  Result<void> retain_for_open_backups() {
-    TRY_ASSIGN(files, repository_.objects(Part::kOpen));
-    for (const auto& [name, object] : files) {
-      if (!is_recent(object)) continue;
-      const auto open = repository_.open_backup(name);
-      if (!open && !is_corruption(open.error())) return std::unexpected(open.error());
-      if (!open) continue;
-      TRY(keep_readable(open->lists()));
-      TRY(keep_readable(open->base()));
-    }
-    return {};
-  }
-
-  Result<void> retain_for_backups() {
-    TRY_ASSIGN(names, repository_.backups());
-    // The store may not list it yet.
-    names.insert(names.begin(), newest_);
-    for (const std::string& name : names) {
-      const auto backup = repository_.backup(name);
-      // Another process has deleted it concurrently.
-      if (!backup && backup.error().code() == Errc::kNotFound && name != newest_) continue;
-      TRY(backup);
-      for (const schema::GroupBackup& group : backup->groups()) TRY(keep(group));
-    }
-    return {};
-  }
-
   Result<void> remove_objects() {
     struct Removal {
       std::string name;
@@ -174,14 +241,14 @@ class Expiry {
       std::optional<Result<void>> result{};
     };
     std::vector<Removal> removals;
-    removals.reserve(unneeded_.size());
-    for (const std::string& name : unneeded_) removals.push_back({.name = name});
+    removals.reserve(needs_.unneeded.size());
+    for (const std::string& name : needs_.unneeded) removals.push_back({.name = name});
     const auto remove = [&](BackupRepository& repository, std::size_t i) -> Result<void> {
       Removal& removal = removals[i];
       // This process may have been paused, and a backup may have written the object again.
       const auto object = repository.find(Part::kData, removal.name);
       if (!object && !is_corruption(object.error())) return std::unexpected(object.error());
-      if (!object || is_recent(*object)) return {};
+      if (!object || is_recent(*object, now_)) return {};
       removal.bytes = object->bytes;
       const auto& result = removal.result.emplace(repository.remove(Part::kData, removal.name));
       return result || result.error().code() == Errc::kPermissionDenied ? Result<void>() : result;
@@ -199,9 +266,7 @@ class Expiry {
   const std::string newest_;
   const WallTime now_;
   const bool is_published_;
-  std::set<std::string> unneeded_;
-  // The hashes of the lists and sublists whose objects are kept.
-  std::set<std::string> lists_read_;
+  Needs needs_{repository_};
   Expired expired_;
 };
 
@@ -239,7 +304,7 @@ Result<Expired> expire_backups(BackupRepository& repository, const std::string& 
   if (!is_complete(backup)) return Expired();
   Expiry expiry(repository, newest, backup);
   if (backup.published()) return expiry.run(keep, listed_before);
-  TRY_ASSIGN(data, repository.objects(BackupRepository::Part::kData));
+  TRY_ASSIGN(data, repository.objects(Part::kData));
   return expiry.run(keep, data);
 }
 
@@ -251,8 +316,11 @@ Result<void> check_removable(BackupRepository& repository, bool including_tier) 
     if (!backup && !is_corruption(backup.error())) return std::unexpected(backup.error());
     if (backup && backup->published()) has_tier = true;
   }
-  TRY_ASSIGN(open, repository.objects(BackupRepository::Part::kOpen));
+  TRY_ASSIGN(open, repository.objects(Part::kOpen));
   TRY(repository.check_open_versions(open));
+  TRY_ASSIGN(holds, repository.objects(Part::kHolds));
+  if (!holds.empty())
+    return fail(Errc::kInvalidArgument, describe_hold(repository, holds.begin()->first));
   if (!has_tier || including_tier) return {};
   return fail(Errc::kInvalidArgument, "the backups of cluster " + repository.cluster() +
                                           " hold the only copy of its offloaded records; if that "
@@ -262,7 +330,7 @@ Result<void> check_removable(BackupRepository& repository, bool including_tier) 
 Result<void> check_tier_unused(BackupRepository& repository, WallTime now) {
   // The marker is written by each attempt to publish, by a restore, and hourly by the schedule.
   TRY_ASSIGN(used, repository.tier_marker_time());
-  TRY_ASSIGN(files, repository.objects(BackupRepository::Part::kBackups));
+  TRY_ASSIGN(files, repository.objects(Part::kBackups));
   // The marker may have been lost.
   for (const auto& [name, file] : files | std::views::reverse) {
     if (file.written <= used) continue;
@@ -282,7 +350,6 @@ Result<void> check_tier_unused(BackupRepository& repository, WallTime now) {
 Result<Expired> remove_backups(BackupRepository& repository,
                                const std::function<Result<void>(const Expired&, double)>& progress,
                                bool including_tier) {
-  using Part = BackupRepository::Part;
   constexpr std::size_t kObjectsPerStep = 256;
   TRY(check_removable(repository, including_tier));
   Expired removed;
@@ -303,9 +370,68 @@ Result<Expired> remove_backups(BackupRepository& repository,
     }
   }
   TRY(repository.remove_retentions());
+  if (including_tier) TRY(leave_parent(repository));
   // The tier marker goes last, so that `logctl backups ls` shows what an interruption has left.
   if (including_tier) TRY(repository.remove_tier_marker());
   return removed;
+}
+
+Result<bool> inherit_tier(BackupRepository& heir, BackupRepository& parent, const std::string& url,
+                          const schema::BackupRecord& backup) {
+  TRY(heir.put_tier_marker());
+  TRY(heir.put_file(Part::kTier, kTierParentFile, parent.cluster() + " " + url));
+  const auto held = parent.put_file(Part::kHolds, heir.cluster(), backup.SerializeAsString());
+  if (!held && held.error().may_retry()) return std::unexpected(held.error());
+  TRY_ASSIGN(names, parent.backups());
+  const std::string time = backup_time(backup_name_time(backup));
+  if (std::ranges::any_of(names, [&](const std::string& name) { return name.starts_with(time); }))
+    return held.has_value();
+  TRY(leave_parent(heir));
+  return fail(Errc::kUnavailable, "the backup has expired during the restore; choose a later one");
+}
+
+Result<bool> copy_inherited(BackupRepository& repository, const std::function<bool()>& must_pause) {
+  TRY_ASSIGN(names, repository.backups());
+  if (names.empty()) return false;
+  TRY_ASSIGN(newest, repository.backup(names.front()));
+  TRY_ASSIGN(seen, repository.objects(Part::kData));
+  std::vector<schema::ObjectName> missing;
+  Needs needs(repository);
+  needs.on_needed = [&](const schema::ObjectName& object) {
+    // Without the ID of its key, an object is read as it is stored.
+    if (seen.try_emplace(BackupRepository::name_of(object)).second)
+      missing.emplace_back(object).clear_key_id();
+  };
+  for (const schema::GroupBackup& group : newest.groups()) TRY(needs.keep(group));
+  // The other backups may name objects that have since been replaced or given up.
+  const std::size_t required = missing.size();
+  // Only such a backup names all objects of the groups' tiers.
+  const bool has_all = newest.published() && is_complete(newest) && !needs.skipped;
+  auto others = needs.retain_for_heirs();
+  if (others) others = needs.retain_for_backups(names.front());
+  // One damaged object must not hold up the others.
+  std::atomic<std::size_t> damaged = missing.size();
+  const auto copied = repository.for_each(
+      missing.size(), [&](BackupRepository& each, std::size_t i) -> Result<void> {
+        if (must_pause()) return fail(Errc::kCancelled, "paused");
+        const auto bytes = each.get_data(missing[i]);
+        if (bytes) {
+          return each.put_file(Part::kData, BackupRepository::name_of(missing[i]),
+                               {reinterpret_cast<const char*>(bytes->data()), bytes->size()});
+        }
+        if (!is_corruption(bytes.error())) return std::unexpected(bytes.error());
+        if (i < required || bytes.error().code() != Errc::kNotFound) damaged = i;
+        return {};
+      });
+  if (!copied && copied.error().code() == Errc::kCancelled) return false;
+  TRY(copied);
+  // This fails if the parent is an empty mount point, whose objects must not pass for lost ones.
+  TRY(repository.all_data());
+  if (damaged < missing.size()) TRY(repository.get_data(missing[damaged]));
+  TRY(others);
+  if (damaged < missing.size() || !has_all) return false;
+  TRY(leave_parent(repository));
+  return true;
 }
 
 }  // namespace lignum::net

@@ -14,6 +14,7 @@
 #include <string>
 
 #include "net/backup/repository.h"
+#include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
@@ -44,11 +45,13 @@ struct Expired {
   std::uint64_t bytes = 0;
   // Why an expired object could not be deleted. Empty on success.
   std::string error;
+  // A warning if a hold may have kept objects that would have expired.
+  std::string held;
 };
 
 // Called after the complete backup `newest` has been written. Deletes the backups that started more
 // than `keep` before it, then the objects older than kUnfinishedExpiry (3 days) that no finished or
-// unfinished backup references.
+// unfinished backup references, and no restored cluster holds.
 //
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are
 // retried on the next call. May run concurrently with backups.
@@ -61,7 +64,7 @@ struct Expired {
                                              const storage::StoredObjects& listed_before = {});
 
 // Fails if remove_backups() would refuse: with kInvalidArgument if the directory holds a tier,
-// unless `including_tier` is set.
+// unless `including_tier` is set, or if a restored cluster still needs its objects.
 [[nodiscard]] Result<void> check_removable(BackupRepository& repository, bool including_tier);
 
 // A cluster whose tier was written more recently is presumed to be running. With the default
@@ -76,5 +79,17 @@ inline constexpr Duration kTierInUseFor = 3 * kDay;
     BackupRepository& repository,
     const std::function<Result<void>(const Expired&, double part)>& progress,
     bool including_tier = false);
+
+// Lets the restored cluster `heir` read the objects of `backup` from `parent`, which is at `url`,
+// and holds them there against expiry and deletion (invariant E21). Returns false if that location
+// refuses the hold, as a read-only one does. Fails if the backup has expired meanwhile.
+[[nodiscard]] Result<bool> inherit_tier(BackupRepository& heir, BackupRepository& parent,
+                                        const std::string& url, const schema::BackupRecord& backup);
+
+// Copies the objects that the backups need from the parent, until the thread-safe `must_pause`
+// returns true. The next call resumes. Once all are here and the newest backup is complete, ends
+// the hold and the dependency, and returns true.
+[[nodiscard]] Result<bool> copy_inherited(BackupRepository& repository,
+                                          const std::function<bool()>& must_pause);
 
 }  // namespace lignum::net

@@ -20,7 +20,7 @@ namespace lignum::net {
 Result<void> ObjectInventory::list() {
   // The listing of a large tier takes hundreds of megabytes.
   listed_.clear();
-  TRY_ASSIGN(listed, repository_.objects(BackupRepository::Part::kData));
+  TRY_ASSIGN(listed, repository_.all_data());
   listed_ = std::move(listed);
   return {};
 }

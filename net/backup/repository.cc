@@ -310,7 +310,7 @@ Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore
 }
 
 std::string BackupRepository::path_of(Part part) const {
-  constexpr std::array<std::string_view, 3> kNames = {"data", "backups", "open"};
+  constexpr std::array<std::string_view, 5> kNames = {"data", "backups", "open", "holds", "tier"};
   return fmt::format("{}/{}", cluster_, kNames.at(static_cast<std::size_t>(part)));
 }
 
@@ -320,6 +320,7 @@ Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
     if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
+    if (part == Part::kHolds) return name.size() != kClusterDigits || !is_lowercase_hex(name);
     return name == kTierMarkerName || name.find('T') != kDateDigits ||
            !is_lowercase_hex(name.substr(0, kDateDigits));
   });
@@ -359,24 +360,60 @@ Result<std::optional<WallTime>> BackupRepository::tier_marker_time() {
 }
 
 Result<void> BackupRepository::put_tier_marker() {
-  return store_.put(path_of(Part::kBackups) + "/" + kTierMarkerName,
-                    std::as_bytes(std::span(kTierMarker)));
+  return put_file(Part::kBackups, kTierMarkerName, kTierMarker);
 }
 
 Result<void> BackupRepository::remove_tier_marker() {
-  TRY(store_.remove(fmt::format("{}/{}", cluster_, kTierHeadFile)));
+  TRY(remove(Part::kTier, kTierHeadFile));
   return remove(Part::kBackups, kTierMarkerName);
 }
 
-Result<std::optional<std::string>> BackupRepository::file(std::string_view name) {
-  const auto bytes = store_.get(fmt::format("{}/{}", cluster_, name));
+Result<std::optional<std::string>> BackupRepository::file(Part part, const std::string& name) {
+  const auto bytes = store_.get(path_of(part) + "/" + name);
   if (!bytes && bytes.error().code() == Errc::kNotFound) return std::nullopt;
   TRY(bytes);
   return std::string(reinterpret_cast<const char*>(bytes->data()), bytes->size());
 }
 
-Result<void> BackupRepository::put_file(std::string_view name, std::string_view content) {
-  return store_.put(fmt::format("{}/{}", cluster_, name), std::as_bytes(std::span(content)));
+Result<void> BackupRepository::put_file(Part part, const std::string& name,
+                                        std::string_view content) {
+  return store_.put(path_of(part) + "/" + name, std::as_bytes(std::span(content)));
+}
+
+Result<std::unique_ptr<BackupRepository>> BackupRepository::parent() {
+  // Only a forged file can form a cycle.
+  constexpr int kGenerationsMax = 8;
+  TRY_ASSIGN(text, file(Part::kTier, kTierParentFile));
+  if (!text) return nullptr;
+  const std::string cluster = text->substr(0, kClusterDigits);
+  if (text->size() <= kClusterDigits || !is_lowercase_hex(cluster) ||
+      generation_ == kGenerationsMax)
+    return parent_unavailable(Error(Errc::kCorrupt, "the reference to it is corrupt"));
+  const auto store = store_.other(text->substr(kClusterDigits + 1));
+  if (!store) return parent_unavailable(store.error());
+  auto parent = std::make_unique<BackupRepository>(**store, cluster, keys_);
+  parent->generation_ = generation_ + 1;
+  return parent;
+}
+
+std::unexpected<Error> BackupRepository::parent_unavailable(const Error& why) const {
+  return fail(
+      why.code() == Errc::kCancelled ? why.code() : Errc::kUnavailable,
+      fmt::format(
+          "cannot read the location from which this tier is being copied: {0}. If it has moved, "
+          "correct the URL in {1}/{2}; if it is gone for good, delete that file",
+          why.message(), path_of(Part::kTier), kTierParentFile));
+}
+
+Result<storage::StoredObjects> BackupRepository::all_data() {
+  // The parent comes first, because it is dropped once its objects are here.
+  TRY_ASSIGN(older, parent());
+  TRY_ASSIGN(inherited, older ? older->all_data() : storage::StoredObjects());
+  // A disk that is not mounted must not look as if nothing were left to copy.
+  if (older && inherited.empty()) return parent_unavailable(Error(Errc::kNotFound, "it is empty"));
+  TRY_ASSIGN(all, objects(Part::kData));
+  all.merge(inherited);
+  return all;
 }
 
 Result<std::optional<Duration>> BackupRepository::retention_of(NodeId node) {
@@ -498,6 +535,10 @@ Result<std::vector<std::byte>> BackupRepository::get_data(const schema::ObjectNa
                                     : fmt::format("{} is corrupt: it has {} bytes instead of {}",
                                                   name, bytes.size(), object.bytes()));
   });
+  if (!stored && stored.error().code() == Errc::kNotFound) {
+    TRY_ASSIGN(older, parent());
+    if (older) return older->get_data(object);
+  }
   if (!stored || object.key_id().empty()) return stored;
   const auto key = keys_.find(object.key_id());
   auto plaintext = key ? (*key)->decrypt(*stored) : std::unexpected(key.error());

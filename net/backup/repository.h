@@ -11,6 +11,8 @@
 //     CLUSTER/backups/TIME-SHA256    BackupRecord: one backup. Written last
 //     CLUSTER/open/TIME[-GROUP]      OpenBackup
 //     CLUSTER/tier/head              TierHead: the copy of the cluster that may use the tier
+//     CLUSTER/tier/parent            see parent(); "CLUSTER URL"
+//     CLUSTER/holds/HEIR             an unsealed BackupRecord whose objects another cluster needs
 //     CLUSTER/retention/NODE         see retention_of(); microseconds, in decimal
 //
 // Format 2 is for clusters that offload records to the store, which is then called their tier. It
@@ -35,8 +37,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -59,7 +63,8 @@ namespace lignum::net {
 inline constexpr std::uint32_t kFirstBackupFormat = 1;
 inline constexpr std::uint32_t kBackupFormat = 2;
 
-inline constexpr std::string_view kTierHeadFile = "tier/head";
+inline constexpr const char* kTierHeadFile = "head";
+inline constexpr const char* kTierParentFile = "parent";
 
 // Formats a time for use in a backup name, such as "20261222T115252123456Z".
 [[nodiscard]] std::string backup_time(WallTime moment);
@@ -118,10 +123,12 @@ class BackupRepository {
   // Also removes the other files that describe the tier.
   [[nodiscard]] Result<void> remove_tier_marker();
 
-  // These read and write a small file of the cluster's directory, such as kTierHeadFile. A missing
-  // one is nullopt.
-  [[nodiscard]] Result<std::optional<std::string>> file(std::string_view name);
-  [[nodiscard]] Result<void> put_file(std::string_view name, std::string_view content);
+  // A restored cluster reads the objects that it has not copied yet from the directory of its
+  // backup, its parent (inherit_tier()). Returns null if there is none. Fails with kUnavailable
+  // if the parent's location cannot be opened, because its objects may still exist.
+  [[nodiscard]] Result<std::unique_ptr<BackupRepository>> parent();
+  // Lists data/ together with that of the parent.
+  [[nodiscard]] Result<storage::StoredObjects> all_data();
 
   // A node records its backup.retention here. That needs no seal, because it only prevents
   // deletions. The result is empty if the node has recorded none, and kCorrupt if it is malformed.
@@ -143,16 +150,19 @@ class BackupRepository {
   [[nodiscard]] Result<std::string> put_backup(const schema::BackupRecord& backup,
                                                const BackupSigner& sign);
 
-  // A Part selects one of the directories data/, backups/ and open/. In that directory, objects()
+  // A Part selects one of the directories above. In that directory, objects()
   // lists the objects, find() returns the metadata of one, and remove() deletes one.
-  enum class Part : std::uint8_t { kData, kBackups, kOpen };
+  enum class Part : std::uint8_t { kData, kBackups, kOpen, kHolds, kTier };
   [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
   [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
   [[nodiscard]] Result<void> remove(Part part, const std::string& name);
+  // These read and write an object that is neither hashed nor sealed. A missing one is nullopt.
+  [[nodiscard]] Result<std::optional<std::string>> file(Part part, const std::string& name);
+  [[nodiscard]] Result<void> put_file(Part part, const std::string& name, std::string_view content);
 
   // Returns the name in data/ of the object that `object` refers to, for find() and remove().
   [[nodiscard]] static std::string name_of(const schema::ObjectName& object);
-  // Reads an object in data/, and decrypts it if necessary.
+  // Reads an object in data/, or else in that of the parent, and decrypts it if necessary.
   [[nodiscard]] Result<std::vector<std::byte>> get_data(const schema::ObjectName& object);
   // Asks the store to protect the object from deletion until `until` (ObjectStore::lock()).
   [[nodiscard]] Result<void> lock(const schema::ObjectName& object, WallTime until);
@@ -209,6 +219,7 @@ class BackupRepository {
   [[nodiscard]] Result<void> check_open_versions(const storage::StoredObjects& files);
 
  private:
+  [[nodiscard]] std::unexpected<Error> parent_unavailable(const Error& why) const;
   [[nodiscard]] Result<schema::ObjectName> put_and_read_back(Bytes bytes);
   [[nodiscard]] std::string path_of(Part part) const;
   [[nodiscard]] std::string path_of(const schema::ObjectName& object) const;
@@ -216,6 +227,8 @@ class BackupRepository {
   storage::ObjectStore& store_;
   const std::string cluster_;
   const BackupKeys keys_;
+  // The number of calls of parent() that have led to this repository.
+  int generation_ = 0;
 };
 
 // The last contiguous offset range [first, end) of a shard that a bundle list covers.

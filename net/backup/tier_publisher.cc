@@ -64,7 +64,7 @@ Result<void> TierPublisher::locate(const ClusterReader::Cluster& info) {
   // does not publish was then written under a version that is obsolete afterward.
   TRY(deps_.objects.list());
   // The head precedes them too, or a concurrent backup of this cluster would look like a clone's.
-  TRY_ASSIGN(head, deps_.repository.file(kTierHeadFile));
+  TRY_ASSIGN(head, deps_.repository.file(BackupRepository::Part::kTier, kTierHeadFile));
   stored_head_ = std::move(head);
   // The object is new, so a copy of the bucket lacks it. It is encrypted like the bundles, so the
   // nodes also prove that they have the key.
@@ -133,7 +133,8 @@ Result<void> TierPublisher::claim(const Groups& groups, const ClusterReader::Clu
 }
 
 Result<void> TierPublisher::put_head() {
-  return publishes() ? deps_.repository.put_file(kTierHeadFile, head_.SerializeAsString())
+  return publishes() ? deps_.repository.put_file(BackupRepository::Part::kTier, kTierHeadFile,
+                                                 head_.SerializeAsString())
                      : Result<void>();
 }
 

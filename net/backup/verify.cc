@@ -245,7 +245,7 @@ Result<void> check_record(const schema::BackupRecord& backup) {
 
 Result<void> PresenceCheck::check(const schema::BackupRecord& backup) {
   if (!listed_) {
-    TRY_ASSIGN(data, repository_.objects(BackupRepository::Part::kData));
+    TRY_ASSIGN(data, repository_.all_data());
     data_ = std::move(data);
     listed_ = true;
   }

@@ -14,6 +14,7 @@
 #include <expected>
 #include <functional>
 #include <future>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
@@ -782,10 +783,7 @@ NodeInfo App::Impl::node_info() {
             auto problems = alerts_->problems();
             for (auto& each : front_ends_->access_log().problems())
               problems.push_back(std::move(each));
-            if (backups_ && backups_->is_tier_unversioned()) {
-              problems.push_back({.code = "tier_unversioned",
-                                  .text = "it offloads records to a bucket without versioning"});
-            }
+            if (backups_) std::ranges::move(backups_->problems(), std::back_inserter(problems));
             return problems;
           }};
 }

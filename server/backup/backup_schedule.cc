@@ -7,6 +7,7 @@
 #include <expected>
 #include <future>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -80,7 +81,7 @@ class BackupSchedule::Worker {
   // Returns the descriptions of the expiries since the last call, for the audit log.
   std::vector<std::string> take_expiries() EXCLUDES(mutex_);
   wire::BackupStatus status() const EXCLUDES(mutex_);
-  bool is_tier_unversioned() const { return tier_unversioned_; }
+  std::vector<NodeProblem> problems() const;
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -103,6 +104,8 @@ class BackupSchedule::Worker {
   Result<bool> is_publication_due(storage::ObjectStore& store, const Node& node);
   Result<void> back_up(storage::ObjectStore& store, const Node& node, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
+  // Continues the copy of a restored tier. Takes and returns the time until a backup is due.
+  Result<Duration> copy_inherited(net::BackupRepository repository, Duration due) EXCLUDES(mutex_);
   // Calls back_up(), at low priority unless a stream is tiered.
   Result<void> back_up_with_priority(storage::ObjectStore& store, const Node& node,
                                      const net::BackupKeys& keys) EXCLUDES(mutex_);
@@ -125,6 +128,7 @@ class BackupSchedule::Worker {
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
   std::atomic<bool> tier_unversioned_ = false;
+  std::atomic<bool> tier_inherited_ = false;
   // Accessed only by the worker thread, or by a thread that it waits for.
   Clock::time_point next_expiry_;
   Clock::time_point next_publication_;
@@ -144,6 +148,8 @@ class BackupSchedule::Worker {
   // The error of the last iteration, and the warnings of the last backup.
   std::string failure_ GUARDED_BY(mutex_);
   std::string warnings_ GUARDED_BY(mutex_);
+  // As Expired::held, from the last expiry.
+  std::string held_ GUARDED_BY(mutex_);
   WallTime warnings_of_ GUARDED_BY(mutex_);
   std::string progress_ GUARDED_BY(mutex_);
 };
@@ -195,6 +201,8 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, check_backups(*store, keys));
   tier_unversioned_ = node.has_tiered_streams() && store->has_versioning_off();
+  TRY_ASSIGN(parent, net::BackupRepository(*store, cluster_).parent());
+  tier_inherited_ = parent != nullptr;
   // Read on every node, so that a missing file is reported before that node becomes the leader.
   TRY_ASSIGN(encryption, net::read_backup_keys(options_.backup_key_file));
   keys.encryption = std::move(encryption);
@@ -211,7 +219,7 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   if (!node.leads || !is_needed) return due;
   if (due > Duration::zero()) {
     TRY_ASSIGN(must_publish, is_publication_due(*store, node));
-    if (!must_publish) return due;
+    if (!must_publish) return copy_inherited({*store, cluster_, keys}, due);
   }
   const auto made = back_up_with_priority(*store, node, keys);
   {
@@ -221,7 +229,28 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   TRY(made);
   // This also follows an incomplete backup, or a group that cannot publish would cause a loop.
   next_publication_ = Clock::now() + options_.backup_interval;
-  return check_backups(*store, keys);
+  TRY_ASSIGN(next, check_backups(*store, keys));
+  return copy_inherited({*store, cluster_, keys}, next);
+}
+
+Result<Duration> BackupSchedule::Worker::copy_inherited(net::BackupRepository repository,
+                                                        Duration due) {
+  if (!tier_inherited_) return due;
+  const Clock::time_point started = Clock::now();
+  // The copy must advance even if the backups follow each other without a pause, and however long
+  // it takes to find the first object.
+  std::once_flag began;
+  Clock::time_point end;
+  const auto done = net::copy_inherited(repository, [&] {
+    std::call_once(
+        began, [&] { end = std::max(started + due, Clock::now() + options_.backup_interval / 4); });
+    return interrupted_ || Clock::now() > end;
+  });
+  if (!done)
+    return fail(done.error().code(), "cannot copy the restored tier: " + done.error().message());
+  tier_inherited_ = !*done;
+  if (*done) report(Severity::kInfo, "the tier is copied; the restored backup is no longer needed");
+  return due - std::chrono::duration_cast<Duration>(Clock::now() - started);
 }
 
 Result<bool> BackupSchedule::Worker::is_publication_due(storage::ObjectStore& store,
@@ -249,6 +278,7 @@ Result<Duration> BackupSchedule::Worker::check_backups(storage::ObjectStore& sto
   if (ages.complete) age_from_ = Clock::now() - std::max(now - *ages.complete, Duration::zero());
   // The warnings concern a backup that is no longer the newest.
   if (ages.newest > warnings_of_) warnings_.clear();
+  if (node_ && !node_->leads) held_.clear();
   ages_ = std::move(ages);
   return ages_.due(now, options_.backup_interval) - now;
 }
@@ -356,6 +386,10 @@ void BackupSchedule::Worker::expire(net::BackupRepository repository, const Node
   next_expiry_ = Clock::now() + std::min(own_retention(), 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
+  if (expired) {
+    const MutexLock lock(mutex_);
+    held_ = expired->held;
+  }
   const std::string deleted = expired ? net::describe(*expired) : "";
   if (deleted.empty()) return;
   // Only the orphans of interrupted backups were deleted.
@@ -420,8 +454,22 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
   status.set_age_ms(static_cast<std::uint64_t>(age.count()));
   status.set_missing(ages_.missing);
   status.set_error(failure_.empty() ? warnings_ : failure_);
+  if (status.error().empty()) status.set_error(held_);
   status.set_progress(progress_);
   return status;
+}
+
+std::vector<NodeProblem> BackupSchedule::Worker::problems() const {
+  std::vector<NodeProblem> problems;
+  if (tier_unversioned_) {
+    problems.push_back(
+        {.code = "tier_unversioned", .text = "it offloads records to a bucket without versioning"});
+  }
+  if (tier_inherited_) {
+    problems.push_back({.code = "tier_inherited",
+                        .text = "it still reads offloaded records from the restored backup"});
+  }
+  return problems;
 }
 
 BackupSchedule::BackupSchedule(const Settings& settings, std::string cluster,
@@ -464,6 +512,6 @@ void BackupSchedule::stop() { worker_->stop(); }
 
 wire::BackupStatus BackupSchedule::status() const { return worker_->status(); }
 
-bool BackupSchedule::is_tier_unversioned() const { return worker_->is_tier_unversioned(); }
+std::vector<NodeProblem> BackupSchedule::problems() const { return worker_->problems(); }
 
 }  // namespace lignum::server

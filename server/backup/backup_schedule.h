@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "net/proto/cluster.pb.h"
 #include "server/process/logging.h"
@@ -40,8 +41,8 @@ class BackupSchedule {
 
   // May be called from any thread.
   [[nodiscard]] wire::BackupStatus status() const;
-  // True if a stream is tiered, and the bucket had no versioning at the last check. Thread-safe.
-  [[nodiscard]] bool is_tier_unversioned() const;
+  // What the last check of the store has found. Thread-safe.
+  [[nodiscard]] std::vector<NodeProblem> problems() const;
 
  private:
   class Worker;

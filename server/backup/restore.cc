@@ -31,7 +31,6 @@
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
-#include "server/backup/tier_copier.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/base/stream_validation.h"
@@ -239,6 +238,8 @@ bool lists_sublists(const schema::BundleList& list) {
 
 // No further bundle is read ahead once the batches in memory have this size.
 constexpr std::uint64_t kDecodedBytesMax = std::uint64_t{100} << 20;
+// One for each connection of ObjectStore::for_each().
+constexpr std::size_t kBundlesReadAtOnce = 16;
 
 std::uint64_t decoded_bytes(const schema::BundleRecord& bundle, const std::set<ShardKey>& shards) {
   std::uint64_t bytes = 0;
@@ -272,16 +273,11 @@ class Restore {
     outcome_.offloaded_records = planned.offloaded_records;
     // Nothing has been modified before this point.
     TRY(begin(root));
-    if (planned.offloaded_records > 0) {
-      const auto& id = options_.cluster.bytes;
-      tier_ = std::make_unique<net::BackupRepository>(
-          *options_.tier, net::cluster_name({reinterpret_cast<const char*>(id.data()), id.size()}),
-          repository_.keys());
-      TRY(tier_->put_tier_marker());
-    }
     TRY_ASSIGN(votes, storage::HardStateFile::create(root));
     for (const GroupId group : metadata_.data_groups()) TRY(votes->make_space(group));
     TRY(write_groups(root));
+    // This comes late, so that an interrupted restore leaves no hold behind.
+    if (planned.offloaded_records > 0) TRY(options_.inherit_tier());
     TRY(finish(root));
     return std::move(outcome_);
   }
@@ -345,7 +341,7 @@ class Restore {
     for (const GroupId group : metadata_.data_groups()) {
       TRY_ASSIGN(writer, begin_group(group));
       TRY(copy_batches(group, *writer));
-      TRY_ASSIGN(publication, copy_tier(group));
+      TRY_ASSIGN(publication, tier_of(group));
       TRY_ASSIGN(shards, make_shards(group));
       TRY(add_tier(publication, *shards));
       TRY(add_consumers(group, *shards));
@@ -491,7 +487,7 @@ class Restore {
       if (shard.local_start.value() <= part->end.start()) continue;
       if (options_.skip_offloaded) {
         part->end.set_start(shard.local_start.value());
-      } else if (options_.tier != nullptr) {
+      } else if (options_.inherit_tier) {
         part->local_start = shard.local_start;
         part->last_offloaded = shard.last_offloaded;
       }
@@ -516,8 +512,9 @@ class Restore {
 
   // Fails unless the restore may continue without what `error` names.
   Result<void> tolerate(const Error& error) const {
-    if (!is_lost_object(error) || backup_.format() <= net::kFirstBackupFormat)
-      return std::unexpected(error);
+    // An outage, a missing key or an archived object is no loss.
+    const bool is_lost = error.code() == Errc::kNotFound || error.code() == Errc::kCorrupt;
+    if (!is_lost || backup_.format() <= net::kFirstBackupFormat) return std::unexpected(error);
     if (!options_.on_loss)
       return fail(error.code(), error.message() + "; --allow-incomplete restores the rest");
     options_.on_loss(error.message());
@@ -558,7 +555,7 @@ class Restore {
     const ShardKey key = is_log ? net::owner_of_compacted_log(stored) : stored;
     Part& part = *part_of(key, group);
     const net::StreamRoute& stream = *metadata_.table()->find(key.stream);
-    if (options_.tier != nullptr && is_tiered(stream) && !part.compacted) {
+    if (options_.inherit_tier && is_tiered(stream) && !part.compacted) {
       // The tier can have gaps, so the earlier records remain readable there.
       part.local_start = Offset(range.end());
       part.last_offloaded = wall_time(range.last_append_us());
@@ -655,7 +652,6 @@ class Restore {
 
   void add_to_plan(GroupId group, const schema::BundleRecord& entry, RestorePlan& plan) {
     for (const schema::BundleShard& range : entry.shards()) {
-      if (plan.offloaded_records > 0) plan.tier_bytes += range.bytes();
       const std::uint64_t records = local_records(range, group);
       if (records == 0) continue;
       plan.records += records;
@@ -687,7 +683,7 @@ class Restore {
     for (auto next = bundles.begin(); next != bundles.end();) {
       std::vector<LocalBundle> round;
       for (std::uint64_t bytes = 0;
-           next != bundles.end() && bytes < kDecodedBytesMax && round.size() < kBundlesCopiedAtOnce;
+           next != bundles.end() && bytes < kDecodedBytesMax && round.size() < kBundlesReadAtOnce;
            ++next) {
         std::set<ShardKey> shards = local_shards(group, *next);
         bytes += decoded_bytes(*next, shards);
@@ -740,30 +736,19 @@ class Restore {
       outcome_.bytes += batch.payload.size();
       TRY(writer.add(std::move(batch)));
     }
-    return options_.progress(outcome_.bytes + tier_bytes_);
+    return options_.progress(outcome_.bytes);
   }
 
-  // The bundles of local records are copied too. Otherwise the new cluster could offload nothing
+  // The bundles of local records are inherited too. Otherwise the new cluster could offload nothing
   // until its first backup had uploaded them again, which can take days.
-  Result<schema::PublishBundles> copy_tier(GroupId group) {
+  Result<schema::PublishBundles> tier_of(GroupId group) {
     schema::PublishBundles publication;
-    if (!tier_) return publication;
+    if (outcome_.offloaded_records == 0) return publication;
     TRY_ASSIGN(list, list_of(group));
     if (!lists_sublists(list)) return publication;
-    TierCopier copier({.from = repository_,
-                       .to = *tier_,
-                       .origin = {.group = group, .tier_version = wall_time(backup_.cutoff_us())},
-                       .on_damage = std::bind_front(&Restore::tolerate, this),
-                       .progress = [this](std::uint64_t bytes) {
-                         tier_bytes_ += bytes;
-                         return options_.progress(outcome_.bytes + tier_bytes_);
-                       }});
+    *publication.mutable_sublists() = list.bundles();
     net::ListCoverage covered;
-    for (const schema::BundleRecord& entry : list.bundles()) {
-      TRY_ASSIGN(copied, copier.copy(entry));
-      net::cover(covered, copied);
-      *publication.add_sublists() = std::move(copied);
-    }
+    for (const schema::BundleRecord& entry : list.bundles()) net::cover(covered, entry);
     for (const auto& [key, range] : covered) {
       if (net::is_compacted_log(key)) reserve_compacted_offsets(group, key, range.end);
     }
@@ -867,9 +852,6 @@ class Restore {
   MetaState metadata_;
   std::map<ShardKey, Sections> shards_;
   RestoreOutcome outcome_;
-  // The directory of the new cluster; null unless the tier is copied.
-  std::unique_ptr<net::BackupRepository> tier_;
-  std::uint64_t tier_bytes_ = 0;
   // Makes plan() read the bundles with records for the disk.
   bool finds_lost_objects_ = false;
 };

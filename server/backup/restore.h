@@ -6,7 +6,7 @@
 //   1. the marker file `restoring`
 //   2. groups/<n>, the log of each Raft group: a hole (missing entries, so that the group cannot
 //      start without its snapshot file), the record batches, and an entry that makes all future
-//      append times later than those in the backup; and a copy of its tier (tier_copier.h)
+//      append times later than those in the backup
 //   3. snapshots/<n> (the group's snapshot file), `token` (the cluster's shared secret) and
 //      `identity` (the ids of the cluster and the node)
 //   4. `restoring` is removed
@@ -28,7 +28,6 @@
 #include "server/group/host/group_files.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
-#include "storage/object/object_store.h"
 
 namespace lignum::server {
 
@@ -38,7 +37,7 @@ struct RestoreOptions {
   NodeIncarnation incarnation;
   // Writes the token of the new cluster into the directory.
   std::function<Result<void>()> write_token_file = [] { return Result<void>(); };
-  // Called with the bytes of batches written so far, to the disk or the tier. An error ends the
+  // Called with the bytes of batches written so far. An error ends the
   // restore.
   std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();
@@ -48,9 +47,9 @@ struct RestoreOptions {
   // If false, users keep their permissions but lose their keys, and the providers of single
   // sign-on are dropped. Set it only for a backup that is verified not to be forged.
   bool keep_user_keys = false;
-  // The backup location of the new cluster, which receives a copy of the tier if the backup has
-  // offloaded records. If null, they are written to the disk.
-  storage::ObjectStore* tier = nullptr;
+  // Called if the backup has offloaded records, to make the new cluster's backup location refer to
+  // them (net::inherit_tier()). If null, they are written to the disk.
+  std::function<Result<void>()> inherit_tier = nullptr;
   // Only the streams for whose names it returns true, and the internal ones, get their
   // records. The others are restored as if they had been trimmed.
   std::function<bool(const std::string&)> selects = [](const std::string&) { return true; };
@@ -65,10 +64,8 @@ struct RestorePlan {
   // The records for the disk, and the estimated bytes of their batches.
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
-  // The records that stay offloaded. If there are any, the whole tier is copied.
+  // The records that stay offloaded.
   std::uint64_t offloaded_records = 0;
-  // The size of the batches in that copy.
-  std::uint64_t tier_bytes = 0;
 };
 
 struct RestoreOutcome {
@@ -78,7 +75,7 @@ struct RestoreOutcome {
   std::uint64_t streams = 0;
   // The names of the restored users.
   std::vector<std::string> users;
-  // Those that are only in the copy of the tier.
+  // Those that are only in the tier.
   std::uint64_t offloaded_records = 0;
   // The streams that were deleted, but not purged yet, at the time of the backup.
   std::vector<std::string> deleted_streams{};

@@ -20,6 +20,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include "net/backup/backup_crypto.h"
+#include "net/backup/backup_retention.h"
 #include "net/backup/encryption_key_file.h"
 #include "net/backup/repository.h"
 #include "net/backup/runner.h"
@@ -375,7 +376,7 @@ Result<RestoreOutcome> write_directory(const RestoreDeps& deps, net::BackupRepos
       "restored", deps.progress ? net::ProgressMeter::kOnTerminal : net::ProgressMeter::kInFile,
       deps.progress ? deps.progress : deps.warn);
   options.progress = [&](std::uint64_t bytes) {
-    const std::uint64_t total = std::max(plan.bytes + plan.tier_bytes, bytes);
+    const std::uint64_t total = std::max(plan.bytes, bytes);
     meter.update(bytes, static_cast<double>(bytes) / static_cast<double>(total));
     return Result<void>();
   };
@@ -383,6 +384,19 @@ Result<RestoreOutcome> write_directory(const RestoreDeps& deps, net::BackupRepos
   if (deps.progress) deps.progress("");
   if (!outcome) return explain_corruption(outcome.error());
   return outcome;
+}
+
+Result<void> inherit_tier(std::string url, const RestoreDeps& deps, net::BackupRepository heir,
+                          net::BackupRepository& parent, const schema::BackupRecord& backup) {
+  // The nodes have another working directory.
+  std::error_code error;
+  if (!url.contains("://")) url = std::filesystem::absolute(url, error).string();
+  TRY_ASSIGN(is_held, net::inherit_tier(heir, parent, url, backup));
+  if (is_held) return {};
+  deps.warn(
+      "warning: the backup's location is not writable, so nothing keeps the backup from "
+      "expiring or being deleted while the new cluster needs it");
+  return {};
 }
 
 }  // namespace
@@ -416,7 +430,6 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
                          .segments = {},
                          // choose_token() has matched the token with the signer.
                          .keep_user_keys = request.old_cluster_is_gone};
-  // `store` includes old versions, so it cannot be used for writing.
   std::unique_ptr<storage::ObjectStore> tier;
   const std::string& tier_url = deps.backup_url.empty() ? request.url : deps.backup_url;
   if (backup.format() > net::kFirstBackupFormat && request.streams.empty() &&
@@ -428,16 +441,13 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
                       opened.error().message());
     }
     tier = *std::move(opened);
+    options.inherit_tier = [&] {
+      return inherit_tier(request.url, deps, {*tier, cluster.text()}, repository, backup);
+    };
   }
-  options.tier = tier.get();
   TRY_ASSIGN(plan, select_records(request, deps, repository, backup, options));
   TRY_ASSIGN(segments, plan_segments(request, deps, plan));
   options.segments = segments;
-  if (plan.offloaded_records > 0) {
-    deps.print(
-        fmt::format("the tier ({} before compression) will be copied to {} as cluster {:02x}\n",
-                    human_bytes(plan.tier_bytes), tier_url, fmt::join(cluster.bytes, "")));
-  }
   if (request.dry_run) {
     const auto present = net::PresenceCheck(repository).check(backup);
     if (!present) return explain_corruption(present.error());
@@ -451,7 +461,10 @@ Result<void> run_restore(const RestoreRequest& request, const RestoreDeps& deps)
         "{} more records are offloaded; to read them, every node needs backup.url = \"{}\"{}\n",
         grouped(outcome.offloaded_records), tier_url,
         keys.encryption.empty() ? "" : " and this backup.key_file"));
-    deps.print("keep the old backups until the new cluster has a complete backup of its own\n");
+    deps.print(
+        fmt::format("the new cluster {} copies them there in the background; until its problem "
+                    "tier_inherited clears, every node must also be able to read {}\n",
+                    cluster.text(), request.url));
   }
   return {};
 }

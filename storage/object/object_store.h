@@ -7,9 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -110,6 +112,20 @@ class ObjectStore {
     for (std::size_t i = 0; i < count; ++i) TRY(work(*this, i));
     return {};
   }
+
+  // Returns a connection to another location, which includes old versions. This store owns it, and
+  // gets it from `open_other` on first use.
+  [[nodiscard]] Result<ObjectStore*> other(const std::string& url) {
+    if (others_.contains(url)) return others_[url].get();
+    TRY_ASSIGN(opened, open_other(url));
+    static_cast<void>(opened->include_old_versions());
+    return (others_[url] = std::move(opened)).get();
+  }
+  std::function<Result<std::shared_ptr<ObjectStore>>(const std::string&)> open_other =
+      [](const std::string&) { return fail(Errc::kNotFound, "there is no such location"); };
+
+ private:
+  std::map<std::string, std::shared_ptr<ObjectStore>> others_;
 };
 
 }  // namespace lignum::storage

@@ -738,6 +738,7 @@ Result<void> S3Store::for_each(std::size_t count, const Work& work) {
     connection.reached_ = reached_;
     connection.old_versions_ = old_versions_;
     connection.lock_mode_ = lock_mode_;
+    connection.open_other = open_other;
     for (std::size_t i = next++; i < count; i = next++) {
       outcome = work(connection, i);
       if (!outcome) next = count;

@@ -185,6 +185,23 @@ Result<S3Options> parse_s3_url(std::string_view url) {
   return options;
 }
 
+Result<std::unique_ptr<ObjectStore>> open_by_scheme(const std::string& url,
+                                                    const std::atomic<bool>& stop) {
+  if (url.starts_with(kS3Scheme)) {
+    TRY_ASSIGN(options, parse_s3_url(url));
+    TRY(add_access(options, stop));
+    return open_s3_store(std::move(options), stop);
+  }
+  const std::string path = url.starts_with(kFileScheme) ? url.substr(kFileScheme.size()) : url;
+  std::error_code error;
+  if (std::filesystem::is_directory(path, error)) return std::make_unique<DirectoryStore>(path);
+  if (error == std::errc::permission_denied) {
+    return fail(Errc::kPermissionDenied, fmt::format("{}: {}", path, error.message()));
+  }
+  return fail(Errc::kNotFound,
+              fmt::format("{} is not a directory; create it, or mount its disk", path));
+}
+
 }  // namespace
 
 Result<void> check_store_url(const std::string& url) {
@@ -200,19 +217,9 @@ Result<void> check_store_url(const std::string& url) {
 Result<std::unique_ptr<ObjectStore>> open_store(const std::string& url,
                                                 const std::atomic<bool>& stop) {
   TRY(check_store_url(url));
-  if (url.starts_with(kS3Scheme)) {
-    TRY_ASSIGN(options, parse_s3_url(url));
-    TRY(add_access(options, stop));
-    return open_s3_store(std::move(options), stop);
-  }
-  const std::string path = url.starts_with(kFileScheme) ? url.substr(kFileScheme.size()) : url;
-  std::error_code error;
-  if (std::filesystem::is_directory(path, error)) return std::make_unique<DirectoryStore>(path);
-  if (error == std::errc::permission_denied) {
-    return fail(Errc::kPermissionDenied, fmt::format("{}: {}", path, error.message()));
-  }
-  return fail(Errc::kNotFound,
-              fmt::format("{} is not a directory; create it, or mount its disk", path));
+  TRY_ASSIGN(store, open_by_scheme(url, stop));
+  store->open_other = [&stop](const std::string& other) { return open_store(other, stop); };
+  return store;
 }
 
 }  // namespace lignum::storage

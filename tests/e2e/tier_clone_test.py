@@ -134,6 +134,47 @@ class Recovery(secrets_test.Case):
         self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
 
 
+class Drill(secrets_test.Case):
+    def test_restored_cluster_serves_at_once_and_copies_the_tier_later(self):
+        old, new = self.directory / "old", self.directory / "new"
+        old.mkdir()
+        new.mkdir()
+        original = self.start("original", "--backup-url", old, "--backup-interval", "1s")
+        original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+        original.logctl("append", "app", stdin="only here\n")
+        wait_for(lambda: '"offloaded_records":1' in original.logctl("streams", "describe", "app", "-o", "json"))
+        original.logctl("backups", "create", old)
+        original.stop()
+        subprocess.run([secrets_test.PROGRAMS / "logd", "restore", "old", "--data", "drill", "--backup-url", new],
+                       cwd=self.directory, check=True, capture_output=True)
+        self.assertEqual(list(new.glob("*/data/*")), [])
+        delete = "backups", "delete", old, next(old.glob("*/data")).parent.name, "--including-tier", "--now", "--yes"
+        self.assertIn("holds them until", original.run(*delete).stderr)
+
+        # A corrupt sidecar keeps the copy from ending, but affects no reader.
+        sidecars = [path for path in old.glob("*/data/*") if path.read_bytes().startswith(b"LGNS")]
+        contents = {path: path.read_bytes() for path in sidecars}
+        for path, content in contents.items():
+            times = path.stat()
+            path.write_bytes(content[::-1])
+            os.utime(path, ns=(times.st_atime_ns, times.st_mtime_ns))
+        drill = self.start("drill", "--backup-url", new)
+        self.assertEqual(drill.logctl("read", "app", "-o", "raw"), "only here\n")
+        wait_for(lambda: "cannot copy the restored tier" in drill.log(), drill.log)
+        self.assertIn("tier_inherited", drill.run("status", "-o", "json").stdout)
+        drill.stop()
+        for path, content in contents.items():
+            path.write_bytes(content)
+        self.assertTrue(drill.start())
+        wait_for(lambda: "the tier is copied" in drill.log(), drill.log)
+        self.assertNotIn("tier_inherited", drill.run("status", "-o", "json").stdout)
+        drill.logctl(*delete)
+        drill.stop()
+        self.assertTrue(drill.start())
+        self.assertEqual(drill.logctl("read", "app", "-o", "raw"), "only here\n")
+        drill.logctl("backups", "verify", new)
+
+
 class DifferingRetention(secrets_test.Case):
     def setUp(self):
         super().setUp()

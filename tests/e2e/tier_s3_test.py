@@ -180,6 +180,10 @@ class Restore(TierCase):
                         self.directory / "data/token", "--old-cluster-is-gone", "--backup-key-file",
                         self.directory / "key"], check=True)
         delete = ("backups", "delete", self.url, source, "--yes")
+        self.assertIn("holds them until", self.run_logctl(*delete, "--including-tier", "--now").stderr)
+        type(self).node = self.start_node(restored)
+        self.wait_until(lambda: "the tier is copied" in (restored / "log").read_text(), "the tier is copied")
+        self.node.stop()
         self.assertIn("--including-tier", self.run_logctl(*delete).stderr)
         self.assertIn("may still be running", self.run_logctl(*delete, "--including-tier").stderr)
         self.logctl(*delete, "--including-tier", "--now")

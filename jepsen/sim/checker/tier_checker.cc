@@ -16,6 +16,7 @@
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
+#include "net/proto/parse_proto.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
@@ -163,7 +164,10 @@ void TierChecker::on_backup(const net::BackupResult& result, const Versions& bef
   if (backup.published() && net::is_complete(backup)) check_fencing(result, before);
   const std::string path = repository_.cluster() + "/backups/" + result.name;
   // A concurrent job may already have expired it.
-  if (!mirror_.objects.contains(path)) return;
+  if (mirror_.objects.contains(path)) protect(path, backup);
+}
+
+void TierChecker::protect(const std::string& path, const schema::BackupRecord& backup) {
   Contents contents;
   for (const schema::GroupBackup& group : backup.groups()) {
     contents.names.insert({path_of(group.state()), path_of(group.list())});
@@ -194,6 +198,9 @@ std::string TierChecker::anything_naming(const std::string& object) const {
 void TierChecker::on_event(MemoryStore::Event event, const std::string& object) {
   if (event == MemoryStore::Event::kWritten) {
     mirror_.objects[object] = store_.objects.at(object);
+    if (schema::BackupRecord held;
+        object.contains("/holds/") && parse_proto(held, mirror_.objects[object]))
+      protect(object, held);
     return;
   }
   // Only the grace period protects a backup from a deletion that was requested before the backup

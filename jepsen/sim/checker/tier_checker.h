@@ -88,6 +88,8 @@ class TierChecker {
                                      Contents& out);
   [[nodiscard]] Result<Contents> decode(GroupId group, const schema::BundleRecord& record);
   [[nodiscard]] Result<void> load_published(GroupId id, Group& group);
+  // Nothing that `backup` names may be deleted while the file `path` exists.
+  void protect(const std::string& path, const schema::BackupRecord& backup);
   void check_fencing(const net::BackupResult& result, const Versions& before);
   // Each describes what names the object, or returns an empty text.
   [[nodiscard]] std::string state_naming(const std::string& object) const;
@@ -103,7 +105,7 @@ class TierChecker {
   // The objects that an expiry may delete at any time.
   Names expirable_;
   Names bundles_;
-  // By the full name of the backup's file.
+  // By the full name of the backup's file, or of a hold.
   std::map<std::string, Names> backups_;
   // The results of decode(). An object's name is its hash, so they never become stale.
   std::map<std::string, Contents> decoded_;

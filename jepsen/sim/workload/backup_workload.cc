@@ -205,9 +205,10 @@ void BackupWorkload::lose_object() {
 
 MemoryStore::Fault BackupWorkload::draw_fault(MemoryStore::Call call, const std::string& name) {
   using Fault = MemoryStore::Fault;
-  // A draw for the marker of a tier would change the runs of the corpus and of the mutants. That
-  // lookup fails in the runs with a tier.
-  if (name.contains("-tier-")) return Fault::kNone;
+  // A draw for the files of a tier would change the runs of the corpus and of the mutants. Those
+  // lookups fail in the runs with a tier.
+  if (name.contains("-tier-") || name.contains("/tier/") || name.contains("/holds/"))
+    return Fault::kNone;
   if (!draw_chance(random_, fault_rate_)) return Fault::kNone;
   ++world_.faults["backup store failed"];
   if (call == MemoryStore::Call::kRemove && random_.chance(1, 2)) return Fault::kRefused;
@@ -322,6 +323,8 @@ void BackupWorkload::make_one() {
 bool BackupWorkload::settle_tier() {
   constexpr int kRoundsMax = 10;
   std::string problem;
+  // Until now, the last restored cluster has held its backup.
+  store_.erase(kSimulatedCluster.text() + "/holds/" + kRestoredCluster.text());
   for (int round = 0; round < kRoundsMax && wait_until(world_.now() + round * kSecond); ++round) {
     store_.clock += kKeepMax + kDay;
     const auto outcome = run_job();
@@ -422,7 +425,16 @@ Result<std::unique_ptr<SimDisk>> BackupWorkload::restore(net::BackupRepository& 
                                  .incarnation = NodeIncarnation(1),
                                  .segments = nodes_.front()->plan().segments};
   // Without a backup location, the offloaded records return to the disk.
-  if (tier_ != nullptr && random_.chance(2, 3)) options.tier = &restored_store_;
+  if (tier_ != nullptr && random_.chance(2, 3)) {
+    restored_store_.open_other = [this](const std::string& /*url*/) {
+      return std::shared_ptr<MemoryStore>(&store_, [](MemoryStore* /*unowned*/) {});
+    };
+    options.inherit_tier = [&]() -> Result<void> {
+      net::BackupRepository heir(restored_store_, kRestoredCluster.text(), keys());
+      TRY(net::inherit_tier(heir, repository, "original", backup));
+      return {};
+    };
+  }
   restored_store_.objects.clear();
   SimDisk whole({.keeps_calls = false});
   TRY(server::restore_backup(*whole.root(), repository, backup, options));

@@ -49,6 +49,7 @@ namespace {
 
 using jepsen::MemoryStore;
 using ::testing::HasSubstr;
+using Part = net::BackupRepository::Part;
 
 TEST(TierStoreKeys, NewKeyWorksAtOnce) {
   const auto objects = std::make_shared<MemoryStore>();
@@ -230,11 +231,12 @@ class OwnerTest : public PublishTest {
  protected:
   schema::TierHead head() {
     schema::TierHead stored;
-    EXPECT_TRUE(parse_proto(stored, repository().file(net::kTierHeadFile)->value_or("")));
+    EXPECT_TRUE(
+        parse_proto(stored, repository().file(Part::kTier, net::kTierHeadFile)->value_or("")));
     return stored;
   }
   void put(const schema::TierHead& stored) {
-    ASSERT_TRUE(repository().put_file(net::kTierHeadFile, stored.SerializeAsString()));
+    ASSERT_TRUE(repository().put_file(Part::kTier, net::kTierHeadFile, stored.SerializeAsString()));
   }
   void expect_refusal_until_claim(const std::string& why) {
     const auto objects = store->objects;
@@ -291,7 +293,7 @@ TEST_F(OwnerTest, RecoveredMetadataIsRefused) {
 
 TEST_F(OwnerTest, CorruptHeadNamesNoOwner) {
   offload();
-  ASSERT_TRUE(repository().put_file(net::kTierHeadFile, "\xff"));
+  ASSERT_TRUE(repository().put_file(Part::kTier, net::kTierHeadFile, "\xff"));
   expect_refusal_until_claim("corrupt");
 }
 

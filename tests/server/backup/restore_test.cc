@@ -22,6 +22,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/backup/backup_crypto.h"
 #include "net/backup/backup_job.h"
+#include "net/backup/backup_retention.h"
 #include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
 #include "net/backup/verify.h"
@@ -438,7 +439,17 @@ class TierRestore : public RestoreTest {
   void SetUp() override {
     RestoreTest::SetUp();
     keys.encryption = {net::BackupKey::parse("lgnbackup_" + std::string(64, 'a')).value()};
-    options.tier = &destination;
+    destination.open_other = [this](const std::string& url) {
+      EXPECT_EQ(url, "source");
+      return std::shared_ptr<Store>(&store, [](Store*) {});
+    };
+    options.inherit_tier = [this]() -> Result<void> {
+      auto from = source();
+      auto to = heir();
+      TRY_ASSIGN(held, net::inherit_tier(to, from, "source", backup));
+      is_held = held;
+      return {};
+    };
     set_local_retention(1000);
     cluster.advance(5 * kSecond);
     ASSERT_TRUE(publish(cluster, store).complete());
@@ -453,6 +464,24 @@ class TierRestore : public RestoreTest {
     request.mutable_change_stream()->set_name("app");
     request.mutable_change_stream()->set_local_retention_ms(ms);
     ASSERT_FALSE(ask(cluster, request).error);
+  }
+  net::BackupRepository source() { return {store, net::cluster_name(backup.cluster_id()), keys}; }
+  net::BackupRepository heir() { return {destination, options.cluster.text(), keys}; }
+  // Copies at most `limit` objects.
+  Result<bool> copy_inherited(int limit = 1000) {
+    auto own = heir();
+    return net::copy_inherited(own, [&] { return limit-- == 0; });
+  }
+  // The original cluster deletes its records, and all backups of them expire.
+  net::Expired expire_source() {
+    wire::Request request;
+    request.mutable_trim()->set_stream(stream);
+    request.mutable_trim()->set_before_offset(25);
+    EXPECT_FALSE(ask(cluster, request).error);
+    store.clock += 10 * kDay;
+    const net::BackupResult made = publish(cluster, store);
+    auto own = source();
+    return net::expire_backups(own, made.name, kDay, made.listed_before).value();
   }
   // Gives the cluster a backup location and an empty cache.
   void mount(SimCluster& on, Store& location) {
@@ -530,38 +559,124 @@ class TierRestore : public RestoreTest {
   }
 
   Store destination;
+  bool is_held = false;
   std::vector<std::byte> original;
 };
 
-TEST_F(TierRestore, CopyIsIndependentOfItsSourceAndIsContinued) {
+TEST_F(TierRestore, ServesAtOnceAndBecomesIndependentOfItsSource) {
   ASSERT_EQ(store.objects.erase(path_of(second_bundle().sidecar())), 1U);
   const auto restored = restore_and_serve(3);
-  store.objects.clear();
+  EXPECT_THAT(heir().objects(net::BackupRepository::Part::kData).value(), ::testing::IsEmpty());
   EXPECT_EQ(read_all(*restored), original);
+  EXPECT_EQ(copy_inherited(), false) << "it has no backup yet";
   ASSERT_EQ(append(*restored, 0, 2), std::nullopt);
   const net::BackupResult next = publish(*restored, destination);
   EXPECT_TRUE(next.complete());
   EXPECT_THAT(next.warnings, ::testing::IsEmpty());
   EXPECT_EQ(next.copied.records_done, 2U);
+  original = read_all(*restored);
+  auto from = source();
+  int calls = 0;
+  for (; !copy_inherited(2).value(); ++calls) {
+    ASSERT_LT(calls, 100);
+    EXPECT_FALSE(net::check_removable(from, true));
+  }
+  EXPECT_GT(calls, 1);
+  EXPECT_TRUE(net::check_removable(from, true));
+  store.objects.clear();
+  mount(*restored, destination);
+  EXPECT_EQ(read_all(*restored), original);
   const auto checked =
       net::verify_backups(destination, [](const auto&) { return Result<void>(); }, keys);
   EXPECT_THAT(checked.value().corruption, ::testing::IsEmpty());
   EXPECT_THAT(checked.value().damaged, ::testing::IsEmpty());
 }
 
+TEST_F(TierRestore, ExpiryOfTheSourceSparesWhatIsHeld) {
+  const auto restored = restore_and_serve(3);
+  EXPECT_THAT(expire_source().held, HasSubstr(options.cluster.text()));
+  EXPECT_EQ(read_all(*restored), original);
+  // Deleting the drill's backups ends its hold.
+  auto own = heir();
+  ASSERT_TRUE(net::remove_backups(own, [](const auto&, double) { return Result<void>(); }, true));
+  EXPECT_THAT(destination.objects, ::testing::IsEmpty());
+  const net::Expired expired = expire_source();
+  EXPECT_EQ(expired.held, "");
+  EXPECT_GT(expired.objects, 5U);
+}
+
+TEST_F(TierRestore, FailsIfTheBackupExpiresBeforeItIsHeld) {
+  options.inherit_tier = [this, inherit = options.inherit_tier] {
+    expire_source();
+    return inherit();
+  };
+  EXPECT_EQ(failure(), Errc::kUnavailable);
+  EXPECT_THAT(source().objects(net::BackupRepository::Part::kHolds).value(), ::testing::IsEmpty());
+}
+
+TEST_F(TierRestore, ReadOnlySourceGetsNoHold) {
+  store.fault = [](Store::Call call, const std::string&) {
+    return call == Store::Call::kPut ? Store::Fault::kRefused : Store::Fault::kNone;
+  };
+  EXPECT_EQ(read_all(*restore_and_serve(3)), original);
+  EXPECT_FALSE(is_held);
+}
+
+TEST_F(TierRestore, UnmountedSourceIsNeitherLostNorCopied) {
+  const auto restored = restore_and_serve(3);
+  ASSERT_TRUE(publish(*restored, destination).complete());
+  const auto objects = std::exchange(store.objects, {});
+  EXPECT_THAT(copy_inherited().error().message(), HasSubstr("it is empty"));
+  // It returns after the sublists were looked for.
+  auto own = heir();
+  const auto mount_again = [&] {
+    store.objects = objects;
+    return false;
+  };
+  EXPECT_EQ(net::copy_inherited(own, mount_again), false);
+  EXPECT_EQ(copy_inherited(), true);
+}
+
+TEST_F(TierRestore, DependencyOutlastsAnIncompleteBackupAndAFailedRelease) {
+  const auto restored = restore_and_serve(3);
+  schema::BackupRecord lacking = publish(*restored, destination).backup;
+  lacking.set_order_us(lacking.cutoff_us() + 1);
+  lacking.mutable_groups(1)->set_missing("it cannot be read");
+  net::ClusterReader reader = reader_of(*restored);
+  ASSERT_TRUE(heir().put_backup(lacking, [&](const auto& it) { return reader.sign(it); }));
+  EXPECT_EQ(copy_inherited(), false);
+  ASSERT_TRUE(publish(*restored, destination).complete());
+  store.fault = [](Store::Call call, const std::string&) {
+    return call == Store::Call::kRemove ? Store::Fault::kFails : Store::Fault::kNone;
+  };
+  EXPECT_FALSE(copy_inherited());
+  store.fault = nullptr;
+  EXPECT_EQ(copy_inherited(), true);
+  auto from = source();
+  EXPECT_TRUE(net::check_removable(from, true));
+}
+
+TEST_F(TierRestore, CorruptReferenceToTheSourceIsNoLoss) {
+  auto own = heir();
+  store.open_other = destination.open_other;
+  // The second one forms a cycle.
+  const std::string cycle = source().cluster() + " source";
+  ASSERT_TRUE(source().put_file(net::BackupRepository::Part::kTier, net::kTierParentFile, cycle));
+  for (const std::string& text : {std::string("x"), cycle}) {
+    ASSERT_TRUE(own.put_file(net::BackupRepository::Part::kTier, net::kTierParentFile, text));
+    EXPECT_EQ(own.get_data({}).error().code(), Errc::kUnavailable);
+  }
+}
+
 TEST_F(TierRestore, AnyFailedWriteEndsItAndTheMarkerComesFirst) {
-  for (std::size_t limit = 0;; ++limit) {
+  for (const char* const file : {"-tier-", "/tier/parent", "/holds/"}) {
     destination.objects.clear();
-    bool failed = false;
-    destination.fault = [&](Store::Call call, const std::string& name) {
+    destination.fault = store.fault = [&](Store::Call call, const std::string& name) {
       if (call != Store::Call::kPut) return Store::Fault::kNone;
       EXPECT_EQ(destination.objects.empty(), name.contains("-tier-"));
-      const bool fails = destination.objects.size() == limit && !std::exchange(failed, true);
-      return fails ? Store::Fault::kFails : Store::Fault::kNone;
+      return name.contains(file) ? Store::Fault::kFails : Store::Fault::kNone;
     };
-    const bool ended = failure().has_value();
-    ASSERT_EQ(ended, failed);
-    if (!failed) break;
+    EXPECT_EQ(failure(), Errc::kUnavailable) << file;
   }
 }
 
@@ -587,7 +702,7 @@ TEST_F(TierRestore, UnwantedShardsAreNotDecoded) {
 TEST_F(TierRestore, OnlySelectedStreamsAreWrittenToTheDisk) {
   ASSERT_FALSE(ask(cluster, append_request(make_stream("other"), 0), make_batch(7, {})).error);
   backup = publish(cluster, store).backup;
-  options.tier = nullptr;
+  options.inherit_tier = nullptr;
   options.selects = [](const std::string& name) { return name == "app"; };
   EXPECT_EQ(read_all(*restore_and_serve(81)), original);
   store.erase(path_of(second_bundle().object()));
@@ -595,19 +710,22 @@ TEST_F(TierRestore, OnlySelectedStreamsAreWrittenToTheDisk) {
   EXPECT_EQ(start_of(*restore_and_serve(7)), 25U);
 }
 
-TEST_F(TierRestore, DamageNeedsConsentAndNeverBecomesAGap) {
+TEST_F(TierRestore, DamageIsReportedAndNeverBecomesAGap) {
   const std::string path = path_of(second_bundle().object());
   store.objects.at(path)[9] ^= std::byte{1};
-  EXPECT_EQ(failure(), Errc::kCorrupt);
-  allow_damage();
   const auto restored = restore_and_serve(3);
   EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kUnavailable);
   EXPECT_EQ(read_all(*restored, 5), read_all(cluster, 5));
+  publish(*restored, destination);
+  EXPECT_THAT(copy_inherited().error().message(), HasSubstr(path + " is corrupt"));
+  EXPECT_TRUE(heir().find(net::BackupRepository::Part::kData,
+                          net::BackupRepository::name_of(bundle_from(22).first.object())))
+      << "it comes later";
+  store.erase(path);
+  EXPECT_THAT(copy_inherited().error().message(), HasSubstr(path + " is missing"));
   EXPECT_FALSE(publish(*restored, destination).complete());
-  store.fault = [&](Store::Call, const std::string& name) {
-    return name == path ? Store::Fault::kFails : Store::Fault::kNone;
-  };
-  EXPECT_EQ(failure(), Errc::kUnavailable) << "an outage is no damage";
+  EXPECT_TRUE(publish(*restored, destination, publish(*restored, destination).losses).complete());
+  EXPECT_EQ(copy_inherited(), true);
 }
 
 TEST_F(TierRestore, LostLocalRecordsCostATieredStreamNoOthers) {
@@ -636,11 +754,10 @@ TEST_F(TierRestore, LostSublistIsDamageToo) {
   const schema::BundleRecord sublist = bundle_from(1).second;
   store.erase(path_of(sublist.object()));
   store.erase(path_of(sublist.copy()));
-  EXPECT_EQ(failure(), Errc::kNotFound);
-  allow_damage();
   const auto restored = restore_and_serve(3);
   EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kUnavailable);
   EXPECT_TRUE(publish(*restored, destination, publish(*restored, destination).losses).complete());
+  EXPECT_EQ(copy_inherited(), true);
 }
 
 TEST_F(TierRestore, AcceptedLossStaysInTheTierButNeverEntersALog) {
@@ -650,7 +767,7 @@ TEST_F(TierRestore, AcceptedLossStaysInTheTierButNeverEntersALog) {
   const auto restored = restore_and_serve(3);
   EXPECT_FALSE(ask(*restored, read_request(stream, 0, 0)).error);
   EXPECT_EQ(ask(*restored, read_request(stream, 0, 1)).error.value().code(), Errc::kCorrupt);
-  options.tier = nullptr;
+  options.inherit_tier = nullptr;
   EXPECT_EQ(failure(), Errc::kCorrupt);
   allow_damage();
   EXPECT_EQ(start_of(*restore_and_serve(76)), 5U);
@@ -672,6 +789,8 @@ TEST_F(TierRestore, CompactedLogBeginsAfterTheChunksOfAnUnfinishedCompaction) {
   schema::BundleList list = repository.list(group).value();
   *list.add_bundles() = repository.put_sublist({.group = id}, chunks).value();
   *group.mutable_list() = repository.put_list(list).value();
+  net::ClusterReader reader = reader_of(cluster);
+  ASSERT_TRUE(repository.put_backup(backup, [&](const auto& it) { return reader.sign(it); }));
   const auto restored = restore_and_serve(3);
   const schema::ShardEnd log = *reader_of(*restored).state(id)->state.shards().rbegin();
   EXPECT_EQ(net::key_of(log), net::compacted_log_of(key));
@@ -679,7 +798,7 @@ TEST_F(TierRestore, CompactedLogBeginsAfterTheChunksOfAnUnfinishedCompaction) {
   EXPECT_TRUE(publish(*restored, destination).complete());
 }
 
-TEST_F(TierRestore, CommandCopiesTheTierOfAnIndependentCopyToTheBackupUrl) {
+TEST_F(TierRestore, CommandLetsTheBackupUrlInheritAnIndependentCopy) {
   std::string root = (std::filesystem::temp_directory_path() / "lignum-restore-XXXXXX").string();
   ASSERT_NE(::mkdtemp(root.data()), nullptr);
   std::filesystem::create_directory(root + "/new");
@@ -697,7 +816,7 @@ TEST_F(TierRestore, CommandCopiesTheTierOfAnIndependentCopyToTheBackupUrl) {
   EXPECT_TRUE(run_restore({.url = root, .dry_run = true}, deps));
   EXPECT_TRUE(location.directories()->empty());
   EXPECT_TRUE(run_restore({.url = root}, deps));
-  EXPECT_THAT(out, HasSubstr("as cluster " + location.directories()->at(0)));
+  EXPECT_THAT(out, HasSubstr("new cluster " + location.directories()->at(0)));
   EXPECT_THAT(out, HasSubstr("78 more records are offloaded"));
   std::filesystem::remove_all(root);
 }
