@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-inline constexpr std::array<MutantDescription, 76> kDirectedMutants = {{
+inline constexpr std::array<MutantDescription, 77> kDirectedMutants = {{
     {.mutant = Mutant::kVoteByDurableLog,
      .name = "vote-by-durable-log",
      .place = "raft/election.cc on_vote_request",
@@ -481,7 +481,7 @@ inline constexpr std::array<MutantDescription, 76> kDirectedMutants = {{
      .name = "hold-ends-early",
      .place = "net/backup/backup_retention.cc copy_inherited",
      .bug = "a restored cluster leaves its parent although its backup is incomplete",
-     .test = "TierRestore.DependencyOutlastsAnIncompleteBackupAndAFailedRelease"},
+     .test = "TierRestore.DamageIsReportedAndNeverBecomesAGap"},
     {.mutant = Mutant::kDeletedRecordsStay,
      .name = "deleted-records-stay",
      .place = "net/backup/raft_group_backup.cc choose",

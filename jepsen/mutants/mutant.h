@@ -209,6 +209,7 @@ enum class Mutant : std::uint8_t {
   kRecoveryKeepsTier,
   kExpiryIgnoresHolds,
   kHoldEndsEarly,
+  kDeletedRecordsStay,
 };
 
 #ifdef LIGNUM_MUTANTS

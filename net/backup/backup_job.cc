@@ -439,7 +439,8 @@ BackupStep<BackupJob::GroupCopy> BackupJob::copy_records(GroupId group, const So
           options_.bundle_bytes.value_or(tier_.is_tiered() ? kColumnBundleBytes : kBundleBytes),
       .progress = progress,
       .keep = keep,
-      .has_compacted_shards = source.has_compacted_shards};
+      .has_compacted_shards = source.has_compacted_shards,
+      .now = wall_time(outcome_.backup.started_us())};
   Damage damage;
   const auto copy = tier_.is_tiered() ? std::make_unique<TieredGroupBackup>(
                                             deps, tier_deps(group, source, damage))

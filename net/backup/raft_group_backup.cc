@@ -181,10 +181,10 @@ bool RaftGroupBackup::is_small(const schema::BundleRecord& bundle) const {
          !has_lost_records(bundle);
 }
 
-void RaftGroupBackup::warn_of_erased_records(std::string_view remedy) {
-  std::string warning = fmt::format("a bundle of group {} still holds erased records; {}",
-                                    deps_.group.value(), remedy);
-  if (warnings_.empty() || warnings_.back() != warning) warnings_.push_back(std::move(warning));
+void RaftGroupBackup::warn_of_erased_records(std::string_view remedy, std::string_view kind) {
+  std::string warning = fmt::format("a bundle of group {} still holds {} records; {}",
+                                    deps_.group.value(), kind, remedy);
+  if (std::ranges::count(warnings_, warning) == 0) warnings_.push_back(std::move(warning));
 }
 
 std::uint64_t RaftGroupBackup::live_bytes(const schema::BundleRecord& bundle) const {
@@ -207,6 +207,14 @@ bool RaftGroupBackup::holds_erased_records(const schema::BundleRecord& bundle) c
   });
 }
 
+bool RaftGroupBackup::is_overdue(const schema::BundleRecord& bundle) const {
+  const auto has_deleted = [this](const schema::BundleShard& shard) {
+    return shard.first() + shard.lost() < std::min(start_of(key_of(shard)).value(), shard.end());
+  };
+  return wall_time(bundle.object().written_us()) + kDeletedRecordsAgeMax < deps_.now &&
+         bundle.has_object() && std::ranges::any_of(bundle.shards(), has_deleted);
+}
+
 std::vector<bool> RaftGroupBackup::choose(const schema::BundleList& last) const {
   std::vector<bool> chosen;
   std::vector<std::size_t> small;
@@ -220,7 +228,7 @@ std::vector<bool> RaftGroupBackup::choose(const schema::BundleList& last) const 
     const std::uint64_t live = live_bytes(bundle);
     const std::uint64_t all = bytes_of(bundle);
     chosen.push_back(live > 0 && (live < all / 2 || holds_erased_records(bundle) ||
-                                  !deps_.object_exists(bundle.object())));
+                                  is_overdue(bundle) || !deps_.object_exists(bundle.object())));
     if (live == 0) continue;
     if (is_small(bundle)) {
       small.push_back(chosen.size() - 1);

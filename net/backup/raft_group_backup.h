@@ -29,6 +29,10 @@
 
 namespace lignum::net {
 
+// A bundle mixes the streams of a group, so it outlives those with a short retention. It is
+// rewritten without their records once it has this age, and thus at most this often.
+inline constexpr Duration kDeletedRecordsAgeMax = 30 * kDay;
+
 // Returns the append time up to which the list has its group's records.
 [[nodiscard]] WallTime end_of(const schema::BundleList& list);
 
@@ -77,8 +81,8 @@ class ShardChainTracker {
 //
 // Reuses the bundles of the last backup and copies the time ranges that they do not cover. A bundle
 // is copied again if the store has lost it, if less than half of it belongs to records that the
-// cluster still retains, if records in it were erased since it was written, or if it is one of many
-// small bundles. Call copy() only once per object.
+// cluster still retains, if records in it were erased since it was written, if it is old and holds
+// deleted records, or if it is one of many small bundles. Call copy() only once per object.
 class RaftGroupBackup {
  public:
   using Bundles = BackupRepository::Bundles;
@@ -97,6 +101,8 @@ class RaftGroupBackup {
     std::function<Result<void>(const schema::BundleList&)> keep;
     // As ClusterReader::State::has_compacted_shards.
     bool has_compacted_shards = false;
+    // The time of the store.
+    WallTime now{};
   };
   explicit RaftGroupBackup(const Deps& deps) : deps_(deps) {}
   RaftGroupBackup(const RaftGroupBackup&) = delete;
@@ -154,13 +160,15 @@ class RaftGroupBackup {
   // True if the bundle lists an offset that is retained.
   [[nodiscard]] bool is_live(const schema::BundleRecord& bundle) const;
   [[nodiscard]] bool is_small(const schema::BundleRecord& bundle) const;
-  void warn_of_erased_records(std::string_view remedy);
+  void warn_of_erased_records(std::string_view remedy, std::string_view kind = "erased");
   // Bytes of a bundle that belong to records that still exist.
   [[nodiscard]] std::uint64_t live_bytes(const schema::BundleRecord& bundle) const;
   // Returns how many offsets of this part of a bundle are erased.
   [[nodiscard]] std::uint64_t count_erased(const schema::BundleShard& shard) const;
   // True if records of the bundle were erased after it was written.
   [[nodiscard]] bool holds_erased_records(const schema::BundleRecord& bundle) const;
+  // True if the bundle holds deleted records, and has reached kDeletedRecordsAgeMax.
+  [[nodiscard]] bool is_overdue(const schema::BundleRecord& bundle) const;
   // Selects the bundles to copy again.
   [[nodiscard]] std::vector<bool> choose(const schema::BundleList& last) const;
   // Replaces the erased records of a batch by placeholders. If the other records no longer fit into

@@ -285,7 +285,8 @@ bool TieredGroupBackup::take_budget(const schema::BundleRecord& bundle, bool is_
   const bool erases = holds_erased_records(bundle);
   std::uint64_t& budget = erases ? erasure_budget_ : rewrite_budget_;
   if (budget == 0) {
-    if (erases) warn_of_erased_records("the next backups rewrite it");
+    if (erases || is_overdue(bundle))
+      warn_of_erased_records("the next backups rewrite it", erases ? "erased" : "expired");
     return false;
   }
   budget -= std::min(budget, live_bytes(bundle));

@@ -655,6 +655,26 @@ TEST_F(PublishTest, ErasuresDoNotWaitForKeyRotation) {
   expect_intact();
 }
 
+TEST_F(PublishTest, DeletedRecordsLeaveALiveBundleAfterThirtyDays) {
+  options.bundle_bytes = 1 << 20;
+  append_batches(2, 1);
+  offload();
+  wire::Request request;
+  request.mutable_trim()->set_stream(stream);
+  request.mutable_trim()->set_shard(1);
+  request.mutable_trim()->set_before_offset(2);
+  ASSERT_FALSE(ask(request).error);
+  store->clock += 29 * kDay;
+  back_up();
+  ASSERT_EQ(bundles().at(0).shards_size(), 2);
+  store->clock += 2 * kDay;
+  back_up();
+  EXPECT_EQ(bundles().at(0).shards_size(), 1);
+  store->clock += 31 * kDay;
+  EXPECT_EQ(back_up().copied.records_done, 0U);
+  expect_intact();
+}
+
 TEST_F(PublishTest, TrimmedBundlesLeaveTheTier) {
   append_batches(2, 1);
   offload();

@@ -407,6 +407,19 @@ TEST_F(RestoreTest, RetentionPeriodRestartsAfterRestore) {
   EXPECT_EQ(start(), 5U);
 }
 
+TEST_F(RestoreTest, PlainBackupGivesUpDeletedRecordsAfterThirtyDays) {
+  const auto copied_after = [this](Duration time) {
+    store.clock += time;
+    net::ClusterReader reader = reader_of(cluster);
+    return net::make_backup(reader, store, {}).value().copied.records_done;
+  };
+  copied_after({});
+  trim(1);
+  EXPECT_EQ(copied_after(29 * kDay), 0U);
+  EXPECT_GT(copied_after(2 * kDay), 0U);
+  EXPECT_EQ(copied_after(31 * kDay), 0U);
+}
+
 // A reader whose position is past the backup must not continue in different records.
 TEST_F(RestoreTest, RejectsReadPositionBeyondBackup) {
   const auto last = [this](std::uint64_t from) {
