@@ -220,7 +220,7 @@ rejected.
 	value that is set on any node applies. Default: 30d.
 
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
-	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s.
+	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s, and unlimited once a stream is tiered.
 
 *--backup-key-file* _FILE_ (*LOGD_BACKUP_KEY_FILE*, _backup.key_file_)
 	Encrypt backups with the first key in this file; *restore* decrypts with any of them. *logctl backups create-key*

@@ -27,6 +27,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
+#include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
@@ -98,14 +99,20 @@ class BackupJob {
   // Returns the group's data from the last backup and from unfinished backups since then.
   [[nodiscard]] Result<RaftGroupBackup::Last> known_of(GroupId group, const Source& source);
   void resume(const Source& source, RaftGroupBackup::Last& known);
-  [[nodiscard]] BackupStep<schema::GroupBackup> copy(GroupId group, const Source& source);
+  // Copies and publishes all groups, possibly on several threads.
+  [[nodiscard]] BackupStep<void> copy_groups();
+  // `own` is the calling thread's connection.
+  [[nodiscard]] BackupStep<schema::GroupBackup> copy(BackupRepository& own, GroupId group,
+                                                     const Source& source) REQUIRES(mutex_);
   [[nodiscard]] TieredGroupBackup::TierDeps tier_deps(GroupId group, const Source& source,
                                                       Damage& damage);
-  [[nodiscard]] BackupStep<GroupCopy> copy_records(GroupId group, const Source& source,
+  [[nodiscard]] BackupStep<GroupCopy> copy_records(BackupRepository& own, GroupId group,
+                                                   const Source& source,
                                                    const RaftGroupBackup::Last& known,
-                                                   bool checkpoints = true);
+                                                   bool checkpoints = true) REQUIRES(mutex_);
   // Calls copy_records(), and again if the earlier backups do not match the group.
-  [[nodiscard]] BackupStep<GroupCopy> copy_matching(GroupId group, const Source& source);
+  [[nodiscard]] BackupStep<GroupCopy> copy_matching(BackupRepository& own, GroupId group,
+                                                    const Source& source) REQUIRES(mutex_);
   // The fallback for an unreadable group: returns its part of the last backup.
   [[nodiscard]] Result<schema::GroupBackup> last_of(GroupId group, const Source& source,
                                                     const Error& why);
@@ -125,6 +132,17 @@ class BackupJob {
   // Writes the backup's own file.
   [[nodiscard]] BackupStep<void> finish();
 
+  // Returns a callback that runs `function` under the mutex.
+  auto locked(auto function) {
+    return [this, function](auto&&... arguments) {
+      const MutexLock lock(mutex_);
+      return function(arguments...);
+    };
+  }
+
+  // Guards all members during copy_groups(). A thread releases it only for RaftGroupBackup::copy(),
+  // which reads, converts and uploads the records.
+  Mutex mutex_;
   ClusterReader& cluster_;
   storage::ObjectStore& store_;
   const BackupOptions& options_;
@@ -389,23 +407,22 @@ void BackupJob::count_records() {
 
 TieredGroupBackup::TierDeps BackupJob::tier_deps(GroupId group, const Source& source,
                                                  Damage& damage) {
-  return {
-      .version = wall_time(tier_.version_of(source.tier)),
-      .sublist_bundles = options_.sublist_bundles,
-      .rewrite_bytes_min = options_.rewrite_bytes_min,
-      .confirm = [this](const schema::ObjectName& object) { return objects_.confirm(object); },
-      .on_read =
-          [this](const schema::BundleRecord& sublist, const BackupRepository::Bundles& bundles) {
+  return {.version = wall_time(tier_.version_of(source.tier)),
+          .sublist_bundles = options_.sublist_bundles,
+          .rewrite_bytes_min = options_.rewrite_bytes_min,
+          .confirm = locked([this](const auto& object) { return objects_.confirm(object); }),
+          .on_read = locked([this](const auto& sublist, const auto& bundles) {
             objects_.read_changed(bundles);
             objects_.note_locked(sublist, bundles);
-          },
-      .need = [this](const schema::BundleRecord& record) { objects_.need(record); },
-      .on_loss = [this, group, &damage](
-                     const schema::BundleRecord& lost,
-                     const Error& cause) { return tier_.on_loss(group, lost, cause, damage); }};
+          }),
+          .need = locked([this](const auto& record) { objects_.need(record); }),
+          .on_loss = locked([this, group, &damage](const auto& lost, const Error& cause) {
+            return tier_.on_loss(group, lost, cause, damage);
+          })};
 }
 
-BackupStep<BackupJob::GroupCopy> BackupJob::copy_records(GroupId group, const Source& source,
+BackupStep<BackupJob::GroupCopy> BackupJob::copy_records(BackupRepository& own, GroupId group,
+                                                         const Source& source,
                                                          const RaftGroupBackup::Last& known,
                                                          bool checkpoints) {
   // The copy cannot tell the errors of its callbacks from those of the group.
@@ -431,21 +448,22 @@ BackupStep<BackupJob::GroupCopy> BackupJob::copy_records(GroupId group, const So
   };
   const RaftGroupBackup::Deps deps{
       .cluster = cluster_,
-      .repository = repository_,
+      .repository = own,
       .group = group,
-      .object_exists =
-          [this](const schema::ObjectName& object) { return !objects_.is_lost(object); },
+      .object_exists = locked([this](const auto& object) { return !objects_.is_lost(object); }),
       .bundle_bytes =
           options_.bundle_bytes.value_or(tier_.is_tiered() ? kColumnBundleBytes : kBundleBytes),
-      .progress = progress,
-      .keep = keep,
+      .progress = locked(progress),
+      .keep = locked(keep),
       .has_compacted_shards = source.has_compacted_shards,
       .now = wall_time(outcome_.backup.started_us())};
   Damage damage;
   const auto copy = tier_.is_tiered() ? std::make_unique<TieredGroupBackup>(
                                             deps, tier_deps(group, source, damage))
                                       : std::make_unique<RaftGroupBackup>(deps);
+  mutex_.unlock();
   auto copied = copy->copy(known, *source.now, moment_);
+  mutex_.lock();
   TRY(restart_if_missing(called));
   if (copied) return GroupCopy{.records = *std::move(copied), .damage = std::move(damage)};
   if (copy->store_failed()) return restart_if_missing<GroupCopy>(std::unexpected(copied.error()));
@@ -502,9 +520,10 @@ void BackupJob::add_totals(const schema::BundleList& list, const schema::GroupSt
   }
 }
 
-BackupStep<BackupJob::GroupCopy> BackupJob::copy_matching(GroupId group, const Source& source) {
+BackupStep<BackupJob::GroupCopy> BackupJob::copy_matching(BackupRepository& own, GroupId group,
+                                                          const Source& source) {
   TRY_ASSIGN(known, known_of(group, source));
-  auto copy = copy_records(group, source, known);
+  auto copy = copy_records(own, group, source, known);
   if (!copy && copy.error().effect == Effect::kSkipGroup &&
       copy.error().error.code() == Errc::kOtherHistory) {
     TRY(copy_in_full(group, copy.error().error));
@@ -512,13 +531,13 @@ BackupStep<BackupJob::GroupCopy> BackupJob::copy_matching(GroupId group, const S
     known = {.list = tier_.publishes() ? source.tier : schema::BundleList(),
              .state = {},
              .is_published = true};
-    copy = copy_records(group, source, known);
+    copy = copy_records(own, group, source, known);
   }
   if (!copy || copy->records.missing.empty() || copy->records.overtaken || tier_.publishes())
     return copy;
   // Deleted records reappear if the log was rolled back to an earlier state. This copy may be
   // rejected below, so the next backup must not resume it.
-  auto whole = copy_records(group, source, {}, /*checkpoints=*/false);
+  auto whole = copy_records(own, group, source, {}, /*checkpoints=*/false);
   if (!whole && whole.error().effect != Effect::kSkipGroup) return whole;
   // The last backup may have records that the cluster has lost. They must not be given up.
   if (!whole || !whole->records.missing.empty()) return copy;
@@ -527,9 +546,10 @@ BackupStep<BackupJob::GroupCopy> BackupJob::copy_matching(GroupId group, const S
   return whole;
 }
 
-BackupStep<schema::GroupBackup> BackupJob::copy(GroupId group, const Source& source) {
+BackupStep<schema::GroupBackup> BackupJob::copy(BackupRepository& own, GroupId group,
+                                                const Source& source) {
   if (!source.now) return last_of(group, source, source.now.error());
-  auto result = copy_matching(group, source);
+  auto result = copy_matching(own, group, source);
   if (!result && result.error().effect == Effect::kSkipGroup)
     return last_of(group, source, result.error().error);
   if (!result) return std::unexpected(result.error());
@@ -567,6 +587,28 @@ BackupStep<schema::GroupBackup> BackupJob::copy(GroupId group, const Source& sou
   *backup.mutable_state() = state;
   add_totals(copied.list, copied.state);
   return backup;
+}
+
+BackupStep<void> BackupJob::copy_groups() {
+  std::vector<schema::GroupBackup> copies(info_.groups.size());
+  std::size_t next = 0;
+  BackupStep<void> outcome;
+  const auto work = [&](storage::ObjectStore& store) {
+    const MutexLock lock(mutex_);
+    BackupRepository own(store, repository_.cluster(), repository_.keys());
+    while (outcome && next < copies.size()) {
+      const GroupId group = info_.groups[next];
+      schema::GroupBackup& result = copies[next++];
+      auto copied = copy(own, group, sources_[group]);
+      if (!copied && outcome) outcome = std::unexpected(copied.error());
+      if (copied) result = *std::move(copied);
+      pauses_.resume(group);
+    }
+  };
+  if (tier_.is_tiered() && options_.run_workers) options_.run_workers(work);
+  work(store_);
+  outcome_.backup.mutable_groups()->Add(copies.begin(), copies.end());
+  return outcome;
 }
 
 BackupStep<void> BackupJob::lock_objects(Duration period) {
@@ -692,11 +734,7 @@ BackupStep<BackupResult> BackupJob::run(int attempt) {
   TRY(restart_if_missing(copy_metadata()));
   TRY(hold_last());
   count_records();
-  for (const GroupId group : info_.groups) {
-    TRY_ASSIGN(copied, copy(group, sources_[group]));
-    *outcome_.backup.add_groups() = std::move(copied);
-    pauses_.resume(group);
-  }
+  TRY(copy_groups());
   TRY(tier_.put_head());
   TRY(finish());
   return std::move(outcome_);

@@ -54,6 +54,10 @@ struct BackupOptions {
   // Losses, from an earlier result, that become permanent gaps. If set, even to none, the store may
   // have lost the whole tier.
   std::optional<BackupLosses> accepted_losses{};
+  // May call its argument on several threads at once, each with its own connection to the store,
+  // and returns when all calls have. They copy different groups; the caller's thread copies the
+  // rest.
+  std::function<void(const std::function<void(storage::ObjectStore&)>&)> run_workers{};
   // The operator has chosen this copy of the cluster as the owner of the tier.
   bool claims = false;
   std::size_t sublist_bundles = kSublistBundles;
@@ -85,8 +89,9 @@ struct BackupResult {
 //
 // Copies only what the newest backup in the store is missing. If a group cannot be read, the backup
 // keeps the previous backup's data for it and is incomplete. Fails if no group can be read, if the
-// store fails, or if a request to the cluster returns kCancelled. Blocks, and issues one request at
-// a time to the cluster or the store. Concurrent backups to one store are safe but duplicate work.
+// store fails, or if a request to the cluster returns kCancelled. Blocks. Without
+// `run_workers`, issues one request at a time. Concurrent backups to one store are safe but
+// duplicate work.
 //
 // Objects are reused only from a backup that was signed with the same cluster key and encrypted
 // with the same backup key. kInvalidArgument if the last backup is encrypted and `options` has no

@@ -45,7 +45,7 @@ Result<WallTime> ObjectInventory::confirm(const schema::ObjectName& object) {
   if (found.archived) return fail(Errc::kNotFound, name + " is in an archive storage class");
   if (found.bytes == object.bytes() && found.written == wall_time(object.written_us()))
     return found.written;
-  if (read_intact_.contains({name, found.written})) return found.written;
+  if (read_intact_.erase({name, found.written}) > 0) return found.written;
   // Something has written to it since: another backup, a copy of the files, or ransomware.
   const auto read = repository_.get_data(object);
   if (read) return found.written;
@@ -54,7 +54,6 @@ Result<WallTime> ObjectInventory::confirm(const schema::ObjectName& object) {
 }
 
 void ObjectInventory::read_changed(const BackupRepository::Bundles& bundles) {
-  read_intact_.clear();
   std::vector<schema::ObjectName> changed;
   for (const schema::BundleRecord& bundle : bundles) {
     for (const schema::ObjectName& object : objects_of(bundle)) {

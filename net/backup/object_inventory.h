@@ -57,7 +57,7 @@ class ObjectInventory {
  private:
   BackupRepository& repository_;
   storage::StoredObjects listed_;
-  // The objects that the last call of read_changed() found intact, with their modification times.
+  // The objects that read_changed() has found intact, until confirm() asks for them.
   std::set<std::pair<std::string, WallTime>> read_intact_;
   // The remaining containers are keyed by BackupRepository::name_of().
   std::set<std::string> lost_;

@@ -4,11 +4,14 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <future>
 #include <optional>
 #include <span>
 #include <string>
+#include <system_error>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 #include "net/backup/backup_job.h"
@@ -23,6 +26,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
+#include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/text/units.h"
 
@@ -94,12 +98,28 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
     if (backup.stop) return fail(Errc::kCancelled, "interrupted");
     return {};
   };
+  const auto run_workers = [&](const std::function<void(storage::ObjectStore&)>& work) {
+    const auto worker = [&]() noexcept {
+      set_thread_name("backup-worker");
+      const auto handler = backup.yield_handler();
+      if (const auto own = store.open_other(backup.url)) work(**own);
+    };
+    // The destructor of each waits for its thread.
+    std::vector<std::future<void>> workers;
+    try {
+      while (backup.workers > 1 && workers.size() < backup.workers)
+        workers.push_back(std::async(std::launch::async, worker));
+    } catch (const std::system_error&) {
+      return;  // Fewer threads do the same work.
+    }
+  };
   return make_backup(cluster, store,
                      {.progress = progress,
                       .keys = backup.keys,
                       .pause_holder = backup.pause_holder,
                       .scheduled = backup.scheduled,
                       .accepted_losses = backup.accepted_losses,
+                      .run_workers = run_workers,
                       .claims = backup.claims});
 }
 

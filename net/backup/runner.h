@@ -5,8 +5,10 @@
 
 #include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -18,12 +20,14 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/yield_point.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
 
 // The default rate limit in record bytes per second (1.8 TB a day).
 inline constexpr std::uint64_t kBackupRate = std::uint64_t{20} << 20;
+inline constexpr std::size_t kBackupWorkerBytes = std::size_t{280} << 20;
 
 // Formats progress lines such as "copied 1.2 GiB, 50 MiB/s, 40 %, 36s left". Not thread-safe.
 class ProgressMeter {
@@ -64,6 +68,11 @@ struct BackupRunOptions {
   std::uint32_t pause_holder = 0;
   std::optional<BackupLosses> accepted_losses{};
   bool claims = false;
+  // The number of threads that convert the groups of a tier, each with up to kBackupWorkerBytes. If
+  // there are several, each connects to `url`, which must be that of the store.
+  std::size_t workers = 1;
+  std::string url{};
+  std::function<std::unique_ptr<YieldHandler>()> yield_handler = [] { return nullptr; };
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.

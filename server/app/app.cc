@@ -597,9 +597,9 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
     return links_->sessions()(info, std::move(wake));
   };
   if (!settings_.options.backup_url.empty()) {
-    backups_ =
-        std::make_unique<BackupSchedule>(settings_, host_->identity().cluster.text(),
-                                         cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly));
+    backups_ = std::make_unique<BackupSchedule>(
+        settings_, host_->identity().cluster.text(), reactors_->contexts().size(),
+        cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly));
   }
   services_ = std::make_unique<ServiceContext>(
       ServiceContext{.router = host_->router(),

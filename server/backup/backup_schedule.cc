@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <expected>
 #include <future>
@@ -26,6 +27,7 @@
 #include "net/client/client.h"
 #include "net/proto/cluster.pb.h"
 #include "net/routing/routing_table.h"
+#include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -47,10 +49,13 @@ namespace lignum::server {
 
 class BackupSchedule::Worker {
  public:
-  Worker(const Settings& settings, std::string cluster, YieldHandlerFactory yield_handler)
+  Worker(const Settings& settings, std::string cluster, std::size_t workers,
+         YieldHandlerFactory yield_handler)
       : options_(settings.options),
         retention_is_default_(!settings.sources.contains("backup.retention")),
+        rate_is_default_(!settings.sources.contains("backup.rate")),
         cluster_(std::move(cluster)),
+        workers_max_(workers),
         yield_handler_(std::move(yield_handler)) {}
 
   struct Node {
@@ -65,6 +70,7 @@ class BackupSchedule::Worker {
     ClientOptions client;
     std::string cluster_key;
     FeatureLevel feature_level;
+    net::Budget memory;
 
     [[nodiscard]] bool has_tiered_streams() const {
       return table && std::ranges::any_of(table->streams(),
@@ -123,7 +129,9 @@ class BackupSchedule::Worker {
 
   const Options options_;
   const bool retention_is_default_;
+  const bool rate_is_default_;
   const std::string cluster_;
+  const std::size_t workers_max_;
   const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
@@ -314,13 +322,27 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
     const MutexLock lock(mutex_);
     progress_ = text;
   });
-  TRY_ASSIGN(outcome, net::run_live_backup({.cluster = node.client,
-                                            .rate = options_.backup_rate.value_or(0),
-                                            .meter = meter,
-                                            .stop = interrupted_,
-                                            .keys = keys.encryption,
-                                            .scheduled = true},
-                                           store));
+  // The disks fill unless a tier keeps up. Each further worker needs its memory from the pool, most
+  // of which must remain for the clients.
+  const bool tiers = node.has_tiered_streams();
+  auto memory = node.memory.try_acquire({.name = "(backup)"}, 0);
+  const std::size_t wanted =
+      tiers ? std::min({workers_max_, node.table->groups().size(),
+                        1 + node.memory.options().units / 3 / net::kBackupWorkerBytes})
+            : 1;
+  std::size_t workers = 1;
+  while (workers < wanted && memory && memory->grow(net::kBackupWorkerBytes)) ++workers;
+  TRY_ASSIGN(outcome, net::run_live_backup(
+                          {.cluster = node.client,
+                           .rate = tiers && rate_is_default_ ? 0 : options_.backup_rate.value_or(0),
+                           .meter = meter,
+                           .stop = interrupted_,
+                           .keys = keys.encryption,
+                           .scheduled = true,
+                           .workers = workers,
+                           .url = options_.backup_url,
+                           .yield_handler = yield_handler_},
+                          store));
   if (!outcome.complete())
     report(Severity::kError, "INCOMPLETE: " + net::missing_in(outcome.backup));
   for (const std::string& warning : outcome.warnings) report(Severity::kWarn, warning);
@@ -472,9 +494,9 @@ std::vector<NodeProblem> BackupSchedule::Worker::problems() const {
   return problems;
 }
 
-BackupSchedule::BackupSchedule(const Settings& settings, std::string cluster,
+BackupSchedule::BackupSchedule(const Settings& settings, std::string cluster, std::size_t workers,
                                const YieldHandlerFactory& yield_handler)
-    : worker_(std::make_shared<Worker>(settings, std::move(cluster), yield_handler)),
+    : worker_(std::make_shared<Worker>(settings, std::move(cluster), workers, yield_handler)),
       thread_([worker = worker_] {
         set_thread_name("backup");
         worker->run();
@@ -501,7 +523,8 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
                        .table = table,
                        .client = std::move(client),
                        .cluster_key = node.info.cluster_key(),
-                       .feature_level = node.router.feature_level()});
+                       .feature_level = node.router.feature_level(),
+                       .memory = node.budgets.memory});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
   for (const std::string& text : worker_->take_expiries()) {
     node.router.audit({.action = "expire backups", .name = {}, .detail = text});

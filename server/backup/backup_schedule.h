@@ -2,6 +2,7 @@
 
 // Scheduled backups (docs/design/0018-backup.md).
 
+#include <cstddef>
 #include <memory>
 #include <string>
 #include <thread>
@@ -25,8 +26,9 @@ namespace lignum::server {
 // unresponsive store blocks neither appends nor shutdown.
 class BackupSchedule {
  public:
-  // Starts the thread. `cluster` is the cluster's id as hexadecimal digits.
-  BackupSchedule(const Settings& settings, std::string cluster,
+  // Starts the thread. `cluster` is the cluster's id as hexadecimal digits. Up to `workers` threads
+  // convert the groups of a tier.
+  BackupSchedule(const Settings& settings, std::string cluster, std::size_t workers,
                  const YieldHandlerFactory& yield_handler);
   // Calls stop(), and waits for the thread, unless it hangs in the store for more than a second.
   ~BackupSchedule();

@@ -483,7 +483,8 @@ std::vector<Setting> operations_settings() {
        value_or("forever", &Options::backup_retention, parse_backup_period, exact_period),
        "age at which backups are deleted; the latest is always kept (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
-       "maximum rate at which a backup reads records (such as 50MiB/s, or unlimited)"},
+       "maximum rate at which a backup reads records (such as 50MiB/s; with a tier, unlimited "
+       "unless set)"},
       {"backup.key_file", text(&Options::backup_key_file),
        "encrypt backups with the first key in this file (see logctl backups create-key)"},
       {"limits.connections_per_user", count(&Options::connections_max, 1, 65536),

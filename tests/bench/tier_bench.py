@@ -3,6 +3,8 @@
 
 reads   offloads JSON logs, and prints the time, requests and bytes of that and of cold reads. It then
         compares appends and a live tail with and without 200 readers that wait for a hanging store.
+threads offloads the same logs, and prints the CPU time of each thread of the backup. The busiest one gives
+        the rate that a machine with a core for each would reach. Add --groups 8 --shards 32 --memory 8GiB.
 space   writes more random bytes than the disks hold, replaces a node, and fills the disks during an
         outage. It fails if a disk fills earlier, if appends do not resume, or if a record is lost.
 
@@ -13,6 +15,7 @@ import argparse
 import base64
 import contextlib
 import json
+import os
 import pathlib
 import random
 import re
@@ -35,7 +38,7 @@ JSON_LINE_BYTES = 500
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
-    parser.add_argument("scenario", choices=["reads", "space"])
+    parser.add_argument("scenario", choices=["reads", "threads", "space"])
     parser.add_argument("--total-mb", type=int, default=2000)
     parser.add_argument("--disk-mib", type=int, help="default: 820 for space; enough for all records for reads")
     parser.add_argument("--groups", type=int, default=2)
@@ -150,8 +153,19 @@ def measure_isolation(cluster, arguments):
               f"peak RSS {peak >> 10} MiB; the nodes stop in {time.monotonic() - began:.1f} s")
 
 
+def note_backup_threads(cluster, seconds):
+    """Updates the CPU time of each thread of a backup, by its ID and name."""
+    for node in cluster.nodes:
+        for path in pathlib.Path(f"/proc/{node.pid}/task").glob("*/stat"):
+            with contextlib.suppress(OSError):
+                thread, _, fields = path.read_text().rpartition(") ")
+                if "(backup" in thread:
+                    seconds[thread] = sum(map(int, fields.split()[11:13])) / os.sysconf("SC_CLK_TCK")
+
+
 def reads(arguments, stack):
-    cluster = TieredCluster(arguments, stack, [])
+    only_threads = arguments.scenario == "threads"
+    cluster = TieredCluster(arguments, stack, ["--reactor-threads", str(arguments.groups)] if only_threads else [])
     records, now = arguments.total_mb * 10**6 // JSON_LINE_BYTES, time.time()
     size, trace = 0, None
 
@@ -174,6 +188,13 @@ def reads(arguments, stack):
         cluster.stop()
     with cluster.measured(f"offload {size / 1e6:.0f} MB", size):
         cluster.restart()
+        if only_threads:
+            seconds = {}
+            cluster.wait_until(lambda: note_backup_threads(cluster, seconds) or " stored in s3:" in cluster.logs(),
+                               "the backup ends")
+            print(f"CPU seconds of the backup's threads: {sorted(seconds.values(), reverse=True)}; "
+                  f"the busiest allows {size / 1e6 / max(seconds.values()):.0f} MB/s")
+            return
         cluster.wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")), "all is offloaded")
         # An interrupted backup would be repeated during the reads.
         cluster.wait_until(lambda: " stored in s3:" in cluster.logs(), "the backup ends")
@@ -236,4 +257,4 @@ def space(arguments, stack):
 
 if __name__ == "__main__":
     parsed = parse_arguments()
-    run_in_namespace(parsed, reads if parsed.scenario == "reads" else space)
+    run_in_namespace(parsed, space if parsed.scenario == "space" else reads)

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -17,6 +18,7 @@
 #include <vector>
 
 #include "net/backup/repository.h"
+#include "net/backup/verify.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "server/app/app.h"
@@ -98,6 +100,44 @@ TEST_F(Schedule, ReportsErrorAndRetries) {
   ASSERT_TRUE(wait_for([this] { return status().exists && status().error.empty(); }));
   const std::string oldest = backups().back();
   EXPECT_TRUE(wait_for([&] { return backups().back() != oldest; })) << "it never expires";
+}
+
+int count_backup_workers() {
+  int count = 0;
+  for (const auto& task : std::filesystem::directory_iterator("/proc/self/task")) {
+    std::string name;
+    std::ifstream(task.path() / "comm") >> name;
+    if (name == "backup-worker") ++count;
+  }
+  return count;
+}
+
+TEST_F(Schedule, ConvertsTheGroupsOfATierOnSeveralThreads) {
+  constexpr int kRecords = 64;
+  settings_.options.reactors = 2;
+  settings_.options.memory_max = std::uint64_t{2} << 30;
+  // This keeps the workers busy for some seconds.
+  settings_.options.backup_rate = 64 << 10;
+  settings_.sources.try_emplace("backup.rate");
+  start();
+  ASSERT_TRUE(
+      client_->create_stream("app", {.shards = 16, .local_retention = std::chrono::hours(1)}));
+  for (int i = 0; i < kRecords; ++i) {
+    const std::string key = std::to_string(i);
+    const std::string value(4096, 'x');
+    ASSERT_TRUE(client_->append_wait("app", {.key = to_bytes(key), .value = to_bytes(value)}));
+  }
+  std::filesystem::create_directory(place_);
+  ASSERT_TRUE(wait_for([] { return count_backup_workers() == 2; })) << status().error;
+  ASSERT_TRUE(wait_for([this] { return status().exists; })) << status().error;
+  storage::DirectoryStore store(place_);
+  const auto backup =
+      net::BackupRepository(store, client_->stat()->cluster_id).backup(backups().at(0));
+  EXPECT_TRUE(backup.value().published());
+  EXPECT_GE(backup.value().records(), kRecords);
+  EXPECT_THAT(
+      net::verify_backups(store, [](const auto&) { return Result<void>(); }).value().corruption,
+      IsEmpty());
 }
 
 TEST(DirectoryStore, StoresListsAndRemovesObjects) {
