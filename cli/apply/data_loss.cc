@@ -144,7 +144,9 @@ std::string stream_data_loss(const json::object& before, const json::object& aft
   if (before.empty()) return {};
   std::vector<std::string> ways;
   if (at_once) ways.push_back(describe_limits(*at_once));
-  if (lowers_limit(before, after, "evict")) {
+  // A tiered stream is never evicted.
+  const bool loses_tier = before.contains("local_retention") && !after.contains("local_retention");
+  if (lowers_limit(loses_tier ? json::object() : before, after, "evict")) {
     ways.push_back("lets a node at its disk limit delete the records older than " +
                    limit_text(after, "evict"));
   }

@@ -165,7 +165,8 @@ std::string stream_remarks(const json::object& before, const StreamDescription& 
   if (before.at("shard_count") != stream_members(stream).at("shard_count"))
     remarks.emplace_back("keys will map to other shards, and shards cannot be removed again");
   if (!before.contains("local_retention") && stream.local_retention)
-    remarks.emplace_back("the stream becomes tiered, which cannot be undone");
+    remarks.emplace_back(
+        "the stream becomes tiered, and offloaded records never return to the disks");
   if (stream.pending) remarks.push_back(describe_pending(*stream.pending, zone));
   return fmt::to_string(fmt::join(remarks, "; "));
 }

@@ -283,7 +283,7 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
     changes += " --evict " + asked;
   }
   const milliseconds local = stream.local_retention.value_or(milliseconds(-1));
-  if (wanted.local_retention && *wanted.local_retention != local) {
+  if (wanted.local_retention && std::max(*wanted.local_retention, milliseconds(-1)) != local) {
     const std::string asked = retention_flag(*wanted.local_retention);
     differ.push_back(fmt::format("local-retention {}, not {}", retention_flag(local), asked));
     changes += " --local-retention " + asked;
@@ -436,7 +436,7 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   std::vector<std::string> names = {options.stream};
   const StreamChanges& changes = options.changes;
   const bool may_delete = changes.retention || changes.retention_bytes || changes.evict_after ||
-                          !changes.config.empty();
+                          changes.local_retention == kTierOff || !changes.config.empty();
   if (has_pattern(names) || options.dry_run || (may_delete && !options.yes)) {
     TRY_ASSIGN(confirmed, confirm_set(session, options));
     names = std::move(confirmed);
@@ -704,7 +704,7 @@ struct StreamsArguments {
 
 void declare_common_settings(CLI::App& command, StreamsArguments& arguments) {
   command.add_option("--local-retention", arguments.local_retention,
-                     "Move records of this age to the backup location; cannot be undone");
+                     "Move records of this age to the backup location; or forever, or off");
   command.add_option("--divert", arguments.divert,
                      "Whether pushes may avoid a dead shard: pushes or never");
   command

@@ -485,7 +485,8 @@ The flags of a rule:
 	not. See *--limits-disk* in *logd*(8). If _STREAM_ is a pattern, all existing streams that match are
 	changed. A change that may delete records and cannot be undone needs a confirmation.
 	*--local-retention* moves older records to the nodes' backup location, which then has their only
-	copy. They remain readable. This cannot be undone, but _forever_ stops further offloading.
+	copy. They remain readable. They never return, but _forever_ stops further offloading. While
+	the stream has none, _off_ makes it an ordinary stream again.
 	*--divert* _pushes_ lets Loki, OTLP and Elasticsearch requests avoid a shard that has lost its quorum.
 	A request that is retried during such an outage may be stored twice. With _never_, it waits instead.
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]

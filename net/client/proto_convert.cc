@@ -23,6 +23,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/level.h"
 #include "storage/text/encoding.h"
+#include "storage/text/stream_settings_text.h"
 
 namespace lignum::net {
 
@@ -33,7 +34,7 @@ Errc code_of(std::uint32_t code) {
   return known ? static_cast<Errc>(code) : Errc::kInternal;
 }
 
-// `given` is StreamOptions or StreamChanges, in which any negative age means no limit.
+// `given` is StreamOptions or StreamChanges, in which any negative age but kTierOff means no limit.
 StreamSettings settings_given_by(const auto& given) {
   const auto to_ms = [](std::chrono::milliseconds age) {
     return std::max<std::int64_t>(age.count(), -1);
@@ -43,7 +44,9 @@ StreamSettings settings_given_by(const auto& given) {
           .retention_bytes = given.retention_bytes,
           .config = ConfigChanges(given.config.begin(), given.config.end()),
           .evict_after_ms = given.evict_after.transform(to_ms),
-          .local_retention_ms = given.local_retention.transform(to_ms),
+          .local_retention_ms = given.local_retention == kTierOff
+                                    ? kTierOff.count()
+                                    : given.local_retention.transform(to_ms),
           .divert_pushes = given.divert_pushes};
 }
 

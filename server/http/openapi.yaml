@@ -2159,7 +2159,7 @@ components:
           description: Such as `100GiB`, or `unlimited`. A size below 1 MiB requires a unit.
         local_retention:
           type: [string, "null"]
-          description: The age at which records are offloaded (docs/operating/tiering.md).
+          description: The age at which records are offloaded, forever or off (docs/operating/tiering.md).
         local_retention_ms: {type: [integer, "null"], format: int64}
         evict:
           type: [string, "null"]

@@ -190,7 +190,8 @@ Result<void> read_policy(const json::object& members, schema::ChangeStream& out)
   if (settings.retention) out.set_retention_ms(settings.retention->count());
   if (settings.retention_bytes) out.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after) out.set_evict_after_ms(settings.evict_after->count());
-  if (settings.local_retention) out.set_local_retention_ms(settings.local_retention->count());
+  if (settings.local_retention)
+    out.set_local_retention_ms(std::max<std::int64_t>(settings.local_retention->count(), -1));
   if (settings.divert_pushes) out.set_divert_pushes(*settings.divert_pushes);
   return check_shard_count(settings.shards.value_or(1));
 }

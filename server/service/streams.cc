@@ -442,35 +442,51 @@ void propose_stream_change(const Router& router, const Call& call, Respond respo
               });
 }
 
-// Makes `stream` compacted, unless one of its shards from `shard` on is sealed. A move that is
-// withdrawn after the seal still completes, but until then the cluster metadata shows no trace of
-// it, so only the shard's group can tell. A shard that has moved is never compacted.
-void compact_unless_sealed(const Router& router,
-                           const std::shared_ptr<const net::StreamRoute>& stream,
-                           std::uint32_t shard, const Call& call,
-                           const std::shared_ptr<Respond>& back) {
-  if (shard == stream->shards.size()) return propose_stream_change(router, call, std::move(*back));
+// Changes `stream` to `updated`, unless one of its shards from `shard` on objects. Only their
+// groups know these two reasons:
+//
+// * A shard that has moved is never compacted. A move that is withdrawn after the seal still
+//   completes, but until then the cluster metadata shows no trace of it.
+// * A stream with offloaded records stays tiered. If an offload overtakes this check, its records
+//   remain readable, and protect their shard from eviction (invariant E10).
+void change_unless_shard_objects(const Router& router,
+                                 const std::shared_ptr<const net::StreamRoute>& updated,
+                                 std::uint32_t shard, const Call& call,
+                                 const std::shared_ptr<Respond>& back) {
+  if (shard == updated->shards.size()) return propose_stream_change(router, call, std::move(*back));
   net::Call query;
-  query.request.set_group(stream->shards[shard].value());
+  if (is_compacted(*updated)) {
+    query.request.set_group(updated->shards[shard].value());
+  } else {
+    query.shard = {.stream = updated->id, .shard = ShardNumber(shard)};
+  }
   query.request.set_account(call.account.name);
   wire::OffsetsRequest& offsets = *query.request.mutable_offsets();
-  offsets.set_stream(stream->id.value());
+  offsets.set_stream(updated->id.value());
   offsets.set_shard(shard);
   offsets.set_linearizable(true);
-  query.done = [&router, stream, shard, call, back](const net::CallResult& result) {
+  offsets.set_with_bytes(true);
+  query.done = [&router, updated, shard, call, back](const net::CallResult& result) {
     if (result.error) {
       return (*back)(failure(
-          Error(Errc::kUnavailable, fmt::format("cannot check whether {}/{} is moving: {}",
-                                                stream->name, shard, result.error->message()))));
+          Error(Errc::kUnavailable, fmt::format("cannot check the state of {}/{}: {}",
+                                                updated->name, shard, result.error->message()))));
     }
-    if (result.response.offsets().sealed()) {
-      return (*back)(
-          failure(Error(Errc::kInvalidArgument,
-                        fmt::format("cleanup.policy of '{}' cannot become compact, because shard "
-                                    "{} is moving to another group; create a new stream",
-                                    stream->name, shard))));
+    const wire::OffsetsReply& reply = result.response.offsets();
+    std::string objection;
+    if (reply.tier().offloaded_records() > 0) {
+      objection = fmt::format(
+          "the tier of '{}' cannot be turned off, because shard {} has offloaded "
+          "records; the local retention 'forever' stops further offloading",
+          updated->name, shard);
+    } else if (reply.sealed() && is_compacted(*updated)) {
+      objection = fmt::format(
+          "cleanup.policy of '{}' cannot become compact, because shard {} is "
+          "moving to another group; create a new stream",
+          updated->name, shard);
     }
-    compact_unless_sealed(router, stream, shard + 1, call, back);
+    if (!objection.empty()) return (*back)(failure(Error(Errc::kInvalidArgument, objection)));
+    change_unless_shard_objects(router, updated, shard + 1, call, back);
   };
   // Half of the time remains for the reply, so that the client learns that nothing has changed.
   router.send_request(std::move(query),
@@ -554,10 +570,10 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(wanted.name());
       stream != nullptr && !is_compacted(*stream)) {
-    const auto updated = update_stream(*stream, {.config = net::decode_config(wanted.config())});
-    if (updated && is_compacted(*updated)) {
-      return compact_unless_sealed(router, std::make_shared<const net::StreamRoute>(*stream), 0,
-                                   call, std::make_shared<Respond>(std::move(respond)));
+    const auto updated = update_stream(*stream, net::settings_of(wanted));
+    if (updated && (is_compacted(*updated) || (is_tiered(*stream) && !is_tiered(*updated)))) {
+      return change_unless_shard_objects(router, std::make_shared<const net::StreamRoute>(*updated),
+                                         0, call, std::make_shared<Respond>(std::move(respond)));
     }
   }
   propose_stream_change(router, call, std::move(respond));

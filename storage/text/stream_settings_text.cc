@@ -31,15 +31,13 @@ Result<std::chrono::milliseconds> parse_retention(std::string_view text) {
 
 Result<std::chrono::milliseconds> parse_local_retention(std::string_view text) {
   if (text == "forever") return std::chrono::milliseconds(-1);
-  if (text == "off") {
-    return fail(Errc::kInvalidArgument,
-                "write 'forever' to keep records on the disks; a tiered stream stays tiered");
-  }
+  if (text == "off") return kTierOff;
   TRY_ASSIGN(age, parse_duration(text));
   return std::chrono::ceil<std::chrono::milliseconds>(age);
 }
 
 std::string age_limit_text(std::int64_t retention_ms) {
+  if (retention_ms == kTierOff.count()) return "off";
   return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));
 }
 

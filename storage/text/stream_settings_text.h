@@ -17,7 +17,9 @@ namespace lignum {
 
 // "7d" or "forever". A retention of 0 is refused, because it is usually meant as no limit.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_retention(std::string_view text);
-// The same, but 0 is valid: records then leave the disks as soon as they are backed up.
+// The same, but 0 is valid: records then leave the disks as soon as they are backed up. So is
+// "off", which makes a tiered stream an ordinary one. Only requests have that value.
+inline constexpr std::chrono::milliseconds kTierOff{-2};
 [[nodiscard]] Result<std::chrono::milliseconds> parse_local_retention(std::string_view text);
 [[nodiscard]] std::string age_limit_text(std::int64_t retention_ms);
 

@@ -31,14 +31,21 @@ class SettingsCase(NodeCase):
 
 
 class Settings(SettingsCase):
-    def test_stream_becomes_tiered_and_stays_so(self):
+    def test_stream_becomes_tiered_and_ordinary_again(self):
         self.logctl("streams", "create", "app")
         self.assertEqual(self.local("app"), "off")
         self.assert_refused("streams create app --local-retention 1h", "local-retention forever, not 1h")
         for text, value in ("1h", HOUR), ("0s", 0), ("forever", None):
             self.logctl("streams", "set", "app", "--local-retention", text)
             self.assertEqual(self.local("app"), value)
-        self.assert_refused("streams set app --local-retention off", "stays tiered")
+        self.logctl("streams", "set", "app", "--evict", "after:0s", "--yes")
+        self.assert_refused("streams set app --local-retention off", "at its disk limit delete")
+        for _ in range(2):
+            self.logctl("streams", "set", "app", "--local-retention", "off", "--yes")
+            self.assertEqual(self.local("app"), "off")
+        for _ in range(2):
+            self.logctl("streams", "create", "plain", "--local-retention", "off")
+        self.assertEqual(self.local("plain"), "off")
         self.assert_refused("streams create table --compact --local-retention 1h", "compacted")
         self.assertIn("raise --retention", self.run_logctl("streams", "set", "app", "--local-retention", "7d").stderr)
 
@@ -50,7 +57,7 @@ class Settings(SettingsCase):
         self.logctl("apply", "-f", file)
         self.logctl("streams", "create", "k8s-new")
         self.assertEqual([self.local("k8s-old"), self.local("k8s-new")], ["off", 2 * HOUR])
-        self.assertIn("cannot be undone", self.logctl("apply", "-f", file, "--existing"))
+        self.assertIn("becomes tiered", self.logctl("apply", "-f", file, "--existing"))
         self.assertEqual([self.local("k8s-old"), self.local("k8s-table")], [2 * HOUR, "off"])
         self.logctl("policies", "set", "k8s-*", "--local-retention", "3h")
         file.write_text(exported := self.logctl("export"))
@@ -58,6 +65,14 @@ class Settings(SettingsCase):
         self.logctl("streams", "set", "k8s-*", "--local-retention", "forever")
         self.logctl("apply", "-f", file)
         self.assertEqual(self.logctl("export"), exported)
+
+    def test_apply_turns_the_tier_off_once(self):
+        self.logctl("streams", "create", "trial", "--local-retention", "1h")
+        file = self.directory / "off.yaml"
+        file.write_text("streams: [{name: trial, local_retention: 'off'}]")
+        self.logctl("apply", "-f", file)
+        self.assertEqual(self.local("trial"), "off")
+        self.assertNotIn("local_retention", self.logctl("apply", "-f", file))
 
     def test_kafka_tools_do_not_stop_offloading_by_omission(self):
         settings = {"remote.storage.enable": "true", "local.retention.ms": str(HOUR)}
@@ -84,6 +99,7 @@ class Settings(SettingsCase):
         self.assertRegex(self.logctl("streams", "describe", "cold"), r"LAG\n0 +0 B +\d+ B +2 +0 B +-")
         self.assertRegex(self.node.request("/metrics"), r'lignum_raft_group_offloaded_bytes\{group="\d"\} [1-9]')
         self.assertEqual(self.logctl("read", "cold", "-o", "raw"), "one\ntwo\n")
+        self.assert_refused("streams set cold --local-retention off --yes", "shard 0 has offloaded records")
         self.assertIn("frees no disk", self.run_logctl("streams", "trim", "cold/0", "--before", "1", "--dry-run").stderr)
 
 

@@ -267,6 +267,10 @@ std::string requested_config(const net::StreamSettings& settings, std::string_vi
 // `stream` already has the topic settings of the update.
 Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& update) {
   const std::string enable = requested_config(update, kRemoteStorageEnable);
+  if (update.local_retention_ms == kTierOff.count()) {
+    stream.local_retention_ms.reset();
+    return {};
+  }
   if (!is_tiered(stream) && !update.local_retention_ms && !enable.contains("true")) return {};
   std::optional<std::int64_t> age_ms = stream.local_retention_ms;
   if (update.local_retention_ms && requested_config(update, kLocalRetentionMs).empty()) {
@@ -309,7 +313,7 @@ std::string eviction_text(std::int64_t after_ms) {
 bool requests_tiering(const net::StreamSettings& settings) {
   if (requested_config(settings, kRemoteStorageEnable).contains("true")) return true;
   // In set_tiering(), the topic setting overrides "forever".
-  return settings.local_retention_ms && (*settings.local_retention_ms != -1 ||
+  return settings.local_retention_ms && (*settings.local_retention_ms >= 0 ||
                                          !requested_config(settings, kLocalRetentionMs).empty());
 }
 
@@ -331,7 +335,7 @@ net::StreamSettings with_defaults(net::StreamSettings settings, const net::Strea
   // The command says "never" by omitting the field.
   if (settings.evict_after_ms.value_or(-1) < 0) settings.evict_after_ms.reset();
   // Beside remote.storage.enable, "forever" is the leader's approval (apply_stream_command()).
-  if (settings.local_retention_ms == -1 &&
+  if (settings.local_retention_ms < 0 &&
       !requested_config(settings, kRemoteStorageEnable).contains("true")) {
     settings.local_retention_ms.reset();
   }

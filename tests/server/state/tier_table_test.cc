@@ -227,7 +227,7 @@ TEST_F(TierTableTest, SizeIsALowerBoundAndCutsRoundDown) {
     EXPECT_EQ(offloaded_after(wall_time(cut), shard(), ranges), Offset(start));
 }
 
-TEST(TierSettingsTest, StreamStaysTieredAndIsNeverCompacted) {
+TEST(TierSettingsTest, StreamStaysTieredUntilTurnedOffAndIsNeverCompacted) {
   const net::ConfigChanges compact{{"cleanup.policy", "compact"}};
   const net::ConfigChanges off{{"remote.storage.enable", "False"}};
   const auto app = update_stream({.name = "app"}, {.local_retention_ms = 5}).value();
@@ -237,7 +237,8 @@ TEST(TierSettingsTest, StreamStaysTieredAndIsNeverCompacted) {
         with_defaults({.config = config}, {.local_retention_ms = 5}, false).local_retention_ms);
   }
   EXPECT_EQ(with_defaults({}, {.local_retention_ms = 5}, false).local_retention_ms, 5);
-  EXPECT_FALSE(update_stream(app, {.local_retention_ms = -2}));
+  EXPECT_FALSE(is_tiered(update_stream(app, {.local_retention_ms = -2}).value()));
+  EXPECT_FALSE(update_stream(app, {.local_retention_ms = -3}));
   EXPECT_FALSE(update_stream({.name = std::string(kAuditStream)}, {.local_retention_ms = 5}));
   EXPECT_EQ(update_stream(app, {.config = {{"remote.storage.enable", std::nullopt}}}).value(), app);
   EXPECT_TRUE(check_same_settings(app, {.config = {{"local.retention.ms", "5"}}}));

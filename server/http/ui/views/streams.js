@@ -56,7 +56,7 @@ function settingFields(values = {}) {
     field(
       'local_retention',
       'Keep on the disks for',
-      'Such as 1d; less than records are kept. Older ones move to the backup location, which then has their only copy. This cannot be undone.',
+      'Such as 1d; less than records are kept. Older ones move to the backup location, which then has their only copy. They never return; until then, off takes the setting back.',
     ),
     selectField(
       'divert',
