@@ -353,7 +353,7 @@ Result<Expired> remove_backups(BackupRepository& repository,
   constexpr std::size_t kObjectsPerStep = 256;
   TRY(check_removable(repository, including_tier));
   Expired removed;
-  for (const Part part : {Part::kBackups, Part::kOpen, Part::kData}) {
+  for (const Part part : {Part::kBackups, Part::kOpen, Part::kData, Part::kRetention}) {
     TRY_ASSIGN(listed, repository.objects(part));
     const std::vector objects(listed.begin(), listed.end());
     for (std::size_t first = 0; first < objects.size(); first += kObjectsPerStep) {
@@ -369,7 +369,6 @@ Result<Expired> remove_backups(BackupRepository& repository,
                    static_cast<double>(removed.objects) / static_cast<double>(objects.size())));
     }
   }
-  TRY(repository.remove_retentions());
   if (including_tier) TRY(leave_parent(repository));
   // The tier marker goes last, so that `logctl backups ls` shows what an interruption has left.
   if (including_tier) TRY(repository.remove_tier_marker());

@@ -80,10 +80,9 @@ inline constexpr Duration kTierInUseFor = 3 * kDay;
     const std::function<Result<void>(const Expired&, double part)>& progress,
     bool including_tier = false);
 
-// Lets the restored cluster `heir` read the objects of `backup` from `parent`, which is at `url`
-// or, if that is empty, in the same store, and holds them there against expiry and deletion
-// (invariant E21). Returns false if that location refuses the hold, as a read-only one does. Fails
-// if the backup has expired meanwhile.
+// Lets the restored cluster `heir` read the objects of `backup` from `parent`, which is at `url`,
+// and holds them there against expiry and deletion (invariant E21). Returns false if that location
+// refuses the hold, as a read-only one does. Fails if the backup has expired meanwhile.
 [[nodiscard]] Result<bool> inherit_tier(BackupRepository& heir, BackupRepository& parent,
                                         const std::string& url, const schema::BackupRecord& backup);
 

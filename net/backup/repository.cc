@@ -46,12 +46,6 @@ namespace lignum::net {
 
 namespace {
 
-constexpr const char* kRetentionDirectory = "/retention";
-
-std::string retention_path(const std::string& cluster, NodeId node) {
-  return fmt::format("{}{}/{}", cluster, kRetentionDirectory, node.value());
-}
-
 constexpr std::size_t kHashBytes = 32;
 constexpr std::size_t kClusterDigits = 32;
 constexpr std::size_t kDateDigits = 8;
@@ -310,7 +304,8 @@ Result<std::vector<std::string>> BackupRepository::clusters(storage::ObjectStore
 }
 
 std::string BackupRepository::path_of(Part part) const {
-  constexpr std::array<std::string_view, 5> kNames = {"data", "backups", "open", "holds", "tier"};
+  constexpr std::array<std::string_view, 6> kNames = {"data",  "backups", "open",
+                                                      "holds", "tier",    "retention"};
   return fmt::format("{}/{}", cluster_, kNames.at(static_cast<std::size_t>(part)));
 }
 
@@ -320,6 +315,7 @@ Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
     if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
+    if (part == Part::kRetention) return !parse_integer<std::uint32_t>(name);
     if (part == Part::kHolds) return name.size() != kClusterDigits || !is_lowercase_hex(name);
     return name == kTierMarkerName || name.find('T') != kDateDigits ||
            !is_lowercase_hex(name.substr(0, kDateDigits));
@@ -414,38 +410,6 @@ Result<storage::StoredObjects> BackupRepository::all_data() {
   TRY_ASSIGN(all, objects(Part::kData));
   all.merge(inherited);
   return all;
-}
-
-Result<std::optional<Duration>> BackupRepository::retention_of(NodeId node) {
-  const std::string path = retention_path(cluster_, node);
-  const auto bytes = store_.get(path);
-  if (!bytes && bytes.error().code() == Errc::kNotFound) return std::nullopt;
-  TRY(bytes);
-  std::string text;
-  for (const std::byte byte : *bytes) text += static_cast<char>(byte);
-  const auto micros = parse_integer<std::int64_t>(text);
-  if (!micros) return fail(Errc::kCorrupt, path + " does not hold a number; delete that file");
-  return Duration(*micros);
-}
-
-Result<void> BackupRepository::put_retention(NodeId node, Duration keep) {
-  const std::string text = std::to_string(keep.count());
-  return store_.put(retention_path(cluster_, node), std::as_bytes(std::span(text)));
-}
-
-Result<std::vector<NodeId>> BackupRepository::nodes_with_retention() {
-  TRY_ASSIGN(found, store_.list(cluster_ + kRetentionDirectory));
-  std::vector<NodeId> nodes;
-  for (const auto& [name, object] : found) {
-    if (const auto id = parse_integer<std::uint32_t>(name)) nodes.emplace_back(*id);
-  }
-  return nodes;
-}
-
-Result<void> BackupRepository::remove_retentions() {
-  TRY_ASSIGN(nodes, nodes_with_retention());
-  for (const NodeId node : nodes) TRY(store_.remove(retention_path(cluster_, node)));
-  return {};
 }
 
 Result<std::vector<std::string>> BackupRepository::backups() {

@@ -13,7 +13,7 @@
 //     CLUSTER/tier/head              TierHead: the copy of the cluster that may use the tier
 //     CLUSTER/tier/parent            see parent(); "CLUSTER URL"
 //     CLUSTER/holds/HEIR             an unsealed BackupRecord whose objects another cluster needs
-//     CLUSTER/retention/NODE         see retention_of(); microseconds, in decimal
+//     CLUSTER/retention/NODE         its backup.retention; microseconds, in decimal
 //
 // Format 2 is for clusters that offload records to the store, which is then called their tier. It
 // has other bundles, with sidecars (storage/log/column_bundle.h), and sublists (sublist.h).
@@ -130,14 +130,6 @@ class BackupRepository {
   // Lists data/ together with that of the parent.
   [[nodiscard]] Result<storage::StoredObjects> all_data();
 
-  // A node records its backup.retention here. That needs no seal, because it only prevents
-  // deletions. The result is empty if the node has recorded none, and kCorrupt if it is malformed.
-  [[nodiscard]] Result<std::optional<Duration>> retention_of(NodeId node);
-  [[nodiscard]] Result<void> put_retention(NodeId node, Duration keep);
-  // Returns the nodes that have recorded one, including former members.
-  [[nodiscard]] Result<std::vector<NodeId>> nodes_with_retention();
-  [[nodiscard]] Result<void> remove_retentions();
-
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();
   // Reads the manifest with this name, which comes from backups(). It is from a newer version if
@@ -152,7 +144,7 @@ class BackupRepository {
 
   // A Part selects one of the directories above. In that directory, objects()
   // lists the objects, find() returns the metadata of one, and remove() deletes one.
-  enum class Part : std::uint8_t { kData, kBackups, kOpen, kHolds, kTier };
+  enum class Part : std::uint8_t { kData, kBackups, kOpen, kHolds, kTier, kRetention };
   [[nodiscard]] Result<storage::StoredObjects> objects(Part part);
   [[nodiscard]] Result<storage::StoredObject> find(Part part, const std::string& name);
   [[nodiscard]] Result<void> remove(Part part, const std::string& name);

@@ -43,6 +43,7 @@
 #include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -91,6 +92,7 @@ class BackupSchedule::Worker {
 
  private:
   using Clock = std::chrono::steady_clock;
+  using Part = net::BackupRepository::Part;
   static constexpr Duration kCheckIntervalMin = 500 * kMillisecond;
   static constexpr Duration kCheckIntervalMax = 5 * kMinute;
   static constexpr Duration kCheckIntervalWhileDue = 30 * kSecond;
@@ -366,22 +368,29 @@ Result<void> BackupSchedule::Worker::record_retention(net::BackupRepository repo
                                                       NodeId self) const {
   // A setting that is missing may have been lost, so it does not replace one that was chosen.
   if (retention_is_default_) return {};
-  const auto recorded = repository.retention_of(self);
-  if (!recorded && !net::is_corruption(recorded.error())) return std::unexpected(recorded.error());
-  if (recorded && *recorded == own_retention()) return {};
-  return repository.put_retention(self, own_retention());
+  // The file needs no seal, because it only prevents deletions.
+  const std::string name = std::to_string(self.value());
+  const std::string text = std::to_string(own_retention().count());
+  if (repository.file(Part::kRetention, name) == text) return {};
+  return repository.put_file(Part::kRetention, name, text);
 }
 
 Result<Duration> BackupSchedule::Worker::longest_retention(net::BackupRepository& repository,
                                                            const Node& node) {
   Duration longest = own_retention();
-  TRY_ASSIGN(ids, repository.nodes_with_retention());
-  for (const NodeId id : ids) {
+  TRY_ASSIGN(files, repository.objects(Part::kRetention));
+  for (const auto& [name, file] : files) {
+    const NodeId id(parse_integer<std::uint32_t>(name).value_or(0));
     // A removed node cannot change its value, so that only overrides the default.
     if (!retention_is_default_ && node.table && node.table->is_former_member(id)) continue;
-    TRY_ASSIGN(keep, repository.retention_of(id));
-    if (!keep || *keep <= longest) continue;
-    longest = *keep;
+    TRY_ASSIGN(text, repository.file(Part::kRetention, name));
+    const auto micros = parse_integer<std::int64_t>(text.value_or("0"));
+    if (!micros)
+      return fail(
+          Errc::kCorrupt,
+          fmt::format("{}/retention/{} does not hold a number; delete that file", cluster_, name));
+    if (Duration(*micros) <= longest) continue;
+    longest = Duration(*micros);
     report(Severity::kWarn,
            fmt::format("keeping backups longer than this node would, because backup.retention was "
                        "last set to {} on node {}; set the same value on every node",
