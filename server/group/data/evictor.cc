@@ -28,6 +28,7 @@
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/replica.h"
+#include "server/state/meta/document_table.h"  // IWYU pragma: keep
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
