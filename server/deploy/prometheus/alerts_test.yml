@@ -2,7 +2,7 @@
 #
 # Each case compares all alerts that are firing, so it also shows that the other alerts stay silent.
 
-rule_files: [alerts.yml]
+rule_files: [../helm/files/alerts.yml]
 evaluation_interval: 1m
 
 tests:

@@ -2,7 +2,7 @@
 #
 # Cases that last a week. At the evaluation interval of alerts_test.yml, each would take 40 s.
 
-rule_files: [alerts.yml]
+rule_files: [../helm/files/alerts.yml]
 evaluation_interval: 30m
 
 tests:

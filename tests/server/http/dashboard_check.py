@@ -15,7 +15,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-DASHBOARD = pathlib.Path(__file__).parents[3] / "server/deploy/grafana/lignum.json"
+DASHBOARD = pathlib.Path(__file__).parents[3] / "server/deploy/helm/files/lignum.json"
 
 
 def ask(server, path, **parameters):

@@ -67,10 +67,10 @@ def main():
     findings = [f"metrics.md: {name} is a {metrics.get(name)}, not a {described.get(name)}"
                 for name in sorted(metrics.keys() | described.keys())
                 if metrics.get(name) != described.get(name)]
-    dashboard = json.loads((DEPLOY / "grafana/lignum.json").read_text())
+    dashboard = json.loads((DEPLOY / "helm/files/lignum.json").read_text())
     queries = " ".join(target["expr"] for panel in dashboard["panels"]
                        for target in panel.get("targets", []))
-    alerts = (DEPLOY / "prometheus/alerts.yml").read_text()
+    alerts = (DEPLOY / "helm/files/alerts.yml").read_text()
     for place, text in [("lignum.json", queries), ("alerts.yml", alerts), ("metrics.md", page)]:
         findings += [f"{place}: there is no metric {name}"
                      for name in sorted(names_in(text) - metrics.keys())]

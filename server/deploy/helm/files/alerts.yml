@@ -1,6 +1,6 @@
 # Alerts for the metrics of logd (docs/operating/metrics.md). The name of the scrape job must begin
 # with "lignum".
-# Check changes with: promtool test rules *_test.yml
+# Check changes with: promtool test rules server/deploy/prometheus/*_test.yml
 #
 # Some nodes may not be scraped: no alert treats their absence as a fault.
 #
