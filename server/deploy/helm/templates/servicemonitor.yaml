@@ -31,4 +31,7 @@ spec:
         - action: replace
           sourceLabels: [__meta_kubernetes_pod_name]
           targetLabel: instance
+        # The alerts combine the nodes of a cluster by removing `instance`, so no other label may differ.
+        - action: labeldrop
+          regex: pod
 {{- end }}
