@@ -27,7 +27,8 @@ OPTIONAL_VALUES = {
     "syslog": {"udp": True, "tcp": True, "tls": True, **EXPOSURE},
     "kafka": {"external": {"enabled": True, "address": "k{ordinal}.example:3090{ordinal}", **EXPOSURE}}}
 EXPOSED = [f"--set-json={name}={json.dumps(value)}" for name, value in OPTIONAL_VALUES.items()]
-EVERYTHING = ("--set", "agent.enabled=true,serviceMonitor.enabled=true", *EXPOSED)
+EVERYTHING = ("--set", "agent.enabled=true,serviceMonitor.enabled=true,prometheusRule.enabled=true,dashboard.enabled=true",
+              *EXPOSED)
 NO_CONTROL_PLANE = missing("etcd", "kube-apiserver", "kube-controller-manager", "openssl")
 
 
@@ -111,6 +112,7 @@ class Templates(unittest.TestCase):
         objects = render(*EVERYTHING, "--set", "serviceMonitor.labels.release=prometheus")
         monitor = objects["ServiceMonitor/lignum"]
         self.assertEqual(monitor["metadata"]["labels"]["release"], "prometheus")
+        self.assertIn({"action": "labeldrop", "regex": "pod"}, monitor["spec"]["endpoints"][0]["relabelings"])
         selector = monitor["spec"]["selector"]["matchLabels"].items()
         self.assertEqual([name for name, each in objects.items()
                           if each["kind"] == "Service" and selector <= each["metadata"]["labels"].items()],
@@ -160,8 +162,47 @@ class Templates(unittest.TestCase):
         self.assertEqual((volume["name"], volume["secret"]["secretName"]), (mount["name"], "public"))
         self.assertEqual(variables["LOGD_TLS_PUBLIC_CERT_FILE"], mount["mountPath"] + "/tls.crt")
 
+    def test_conventional_values_are_applied(self):
+        digest, other = "sha256:" + 64 * "a", {"topologyKey": "rack", "labelSelector": {}}
+        required = "requiredDuringSchedulingIgnoredDuringExecution"
+        volume, mount = {"name": "more", "emptyDir": {}}, {"name": "more", "mountPath": "/more"}
+        values = {"enabled": True, "fullnameOverride": "logs", "image": {"tag": "1", "digest": digest},
+                  "affinity": {"nodeAffinity": {}, "podAntiAffinity": {required: [other]}},
+                  "initContainers": [{"name": "first", "image": "busybox"}],
+                  "agent": {"enabled": True, "podAnnotations": {"a": "b"}, "extraVolumes": [volume],
+                            "extraVolumeMounts": [mount]}}
+        objects = render(*(f"--set-json={name}={json.dumps(value)}" for name, value in values.items()))
+        nodes, agent = pod_of(objects["StatefulSet/logs"]), objects["DaemonSet/logs-agent"]
+        self.assertEqual(nodes["containers"][0]["image"], f"lignum:1@{digest}")
+        self.assertEqual(nodes["initContainers"], values["initContainers"])
+        self.assertIn("nodeAffinity", nodes["affinity"])
+        self.assertEqual([term["topologyKey"] for term in nodes["affinity"]["podAntiAffinity"][required]],
+                         ["rack", "kubernetes.io/hostname"])
+        self.assertEqual(agent["spec"]["template"]["metadata"]["annotations"], {"a": "b"})
+        self.assertIn(volume, pod_of(agent)["volumes"])
+        self.assertIn(mount, pod_of(agent)["containers"][0]["volumeMounts"])
+
+    def test_alerts_and_dashboard_are_those_of_the_repository(self):
+        objects = render(*EVERYTHING, "--set", "prometheusRule.labels.release=prometheus")
+        rules, dashboard = objects["PrometheusRule/lignum"], objects["ConfigMap/lignum-dashboard"]
+        self.assertEqual(rules["metadata"]["labels"]["release"], "prometheus")
+        self.assertEqual([rule["alert"] for group in rules["spec"]["groups"] for rule in group["rules"] if "alert" in rule],
+                         re.findall(r"- alert: (\w+)", (CHART / "files/alerts.yml").read_text()))
+        self.assertEqual(dashboard["metadata"]["labels"]["grafana_dashboard"], "1")
+        self.assertEqual(dashboard["data"]["lignum.json"], (CHART / "files/lignum.json").read_text())
+
+    def test_restore_stops_the_nodes_and_gets_no_traffic(self):
+        objects = render("--set", "restore.url=s3://b/p,restore.args={--at,yesterday},env.LOGD_BACKUP_URL=s3://b/q")
+        job = objects["Job/lignum-restore"]
+        self.assertEqual(objects["StatefulSet/lignum"]["spec"]["replicas"], 0)
+        self.assertEqual(pod_of(job)["containers"][0]["args"], ["s3://b/p", "--at", "yesterday"])
+        self.assertEqual(variables_of(job)["LOGD_BACKUP_URL"], "s3://b/q")
+        labels = job["spec"]["template"]["metadata"]["labels"].items()
+        self.assertFalse(objects["Service/lignum"]["spec"]["selector"].items() <= labels)
+
     def test_reused_values_of_version_1_0_give_the_defaults(self):
-        self.assertEqual(render("--set=existingSecret=mine", *(f"--set={name}=null" for name in OPTIONAL_VALUES)),
+        added = [*OPTIONAL_VALUES, "restore", "prometheusRule", "dashboard", "affinity", "initContainers"]
+        self.assertEqual(render("--set=existingSecret=mine", *(f"--set={name}=null" for name in added)),
                          render("--set=existingSecret=mine"))
 
     def test_documented_values_are_accepted(self):

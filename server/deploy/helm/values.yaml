@@ -5,11 +5,17 @@ image:
   repository: lignum
   # Default: the chart's appVersion.
   tag: ""
+  # Pins the image, as in sha256:0123... It overrides the tag, so change both together.
+  digest: ""
   # The version of Lignum in the image. Needed only for a version 1.0 whose tag does not say so.
   version: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.
   pullSecrets: []
+
+# Default: the name of the release, followed by -lignum unless it contains that. It also names the
+# volumes, so it cannot be changed later.
+fullnameOverride: ""
 
 # The number of nodes. Raising it restarts no node.
 replicas: 3
@@ -22,7 +28,7 @@ drainedTo: 0
 # they would generate another token each time.
 existingSecret: ""
 
-# The volume of each node. Kubernetes does not allow changing these after the installation.
+# The volume of each node. docs/operating/install.md explains how to grow it later.
 persistence:
   size: 20Gi
   # Default: the cluster's default class.
@@ -44,9 +50,19 @@ envFrom: []
 # Further files, such as a backup key.
 extraVolumes: []
 extraVolumeMounts: []
+initContainers: []
+
+# Restores a backup into new volumes. No node runs until you remove the URL again.
+restore:
+  # The backup location, such as s3://backups/lignum.
+  url: ""
+  # Further arguments of `logd restore`, such as [--old-cluster-is-gone].
+  args: []
 
 # Schedules at most one node on each host. Disable this only for tests.
 onePodPerHost: true
+# Applies in addition to onePodPerHost.
+affinity: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -139,6 +155,9 @@ agent:
   tolerations:
     - operator: Exists
   priorityClassName: ""
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
 
 # Requires the Prometheus Operator.
 serviceMonitor:
@@ -148,4 +167,17 @@ serviceMonitor:
   existingSecret: ""
   interval: 15s
   # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+# The alerts of files/alerts.yml, for the Prometheus Operator. They cover all clusters that a
+# Prometheus scrapes, so enable them in only one release.
+prometheusRule:
+  enabled: false
+  # The labels by which your Prometheus selects PrometheusRules.
+  labels: {}
+
+# The Grafana dashboard, as a ConfigMap for the sidecar of Grafana's chart.
+dashboard:
+  enabled: false
+  # Labels in addition to grafana_dashboard: "1".
   labels: {}

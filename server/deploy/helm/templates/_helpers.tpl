@@ -1,7 +1,7 @@
 {{/* The name of the StatefulSet. Kubernetes appends 11 characters to it in a label value. */}}
 {{- define "lignum.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-lignum" .Release.Name) (contains "lignum" .Release.Name) -}}
-{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
 {{/* The DNS name of the Service for clients. */}}
@@ -66,9 +66,73 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* The fields that the pods of the nodes share with that of a restore. */}}
+{{- define "lignum.nodePod" -}}
+{{ include "lignum.pod" . }}
+{{ include "lignum.scheduling" .Values }}
+{{- with include "lignum.serviceAccount" . }}
+serviceAccountName: {{ . | quote }}
+{{- end }}
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.initContainers }}
+initContainers:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Their mounts, their volumes other than `data`, and the claim for that. */}}
+{{- define "lignum.mounts" -}}
+- {name: data, mountPath: /var/lib/lignum}
+- {name: token, mountPath: /run/lignum, readOnly: true}
+{{- if (.Values.tls).publicSecret }}
+- {name: public-certificate, mountPath: /run/lignum-public, readOnly: true}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "lignum.volumes" -}}
+- name: token
+  secret:
+    secretName: {{ include "lignum.tokenSecret" . | quote }}
+    # 0440
+    defaultMode: 288
+    items:
+      - {key: token, path: token}
+{{- with (.Values.tls).publicSecret }}
+- name: public-certificate
+  secret:
+    secretName: {{ . | quote }}
+    defaultMode: 288
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "lignum.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ . | quote }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.persistence.size }}
+{{- end }}
+
+{{/* The items of `env` for a table of variables. toJson prints a large number without an exponent. */}}
+{{- define "lignum.variables" -}}
+{{- range $variable, $value := . }}
+- name: {{ $variable | quote }}
+  value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that all containers share. */}}
 {{- define "lignum.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -156,4 +220,10 @@ loadBalancerSourceRanges: {{ .loadBalancerSourceRanges | default list | toJson }
 {{- with .Values.serviceAccount }}
 {{- if .name }}{{ .name }}{{ else if .create }}{{ include "lignum.name" $ }}{{ end }}
 {{- end }}
+{{- end }}
+
+{{/* The bytes of a size such as 1.5Ti, which Kubernetes stores as 1536Gi. */}}
+{{- define "lignum.bytes" -}}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 "m" 0.001 }}
+{{- mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[A-Za-z]+$" .) | default 1) | printf "%.6e" }}
 {{- end }}

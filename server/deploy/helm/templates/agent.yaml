@@ -14,6 +14,10 @@ spec:
     metadata:
       labels:
         {{- include "lignum.agentLabels" . | nindent 8 }}
+      {{- with .Values.agent.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "lignum.pod" . | nindent 6 }}
       {{- include "lignum.scheduling" .Values.agent | nindent 6 }}
@@ -54,6 +58,9 @@ spec:
           volumeMounts:
             - {name: logs, mountPath: /var/log/pods, readOnly: true}
             - {name: positions, mountPath: /var/lib/lignum}
+            {{- with .Values.agent.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: logs
           hostPath:
@@ -63,4 +70,7 @@ spec:
           hostPath:
             path: /var/lib/lignum-agent/{{ .Release.Namespace }}/{{ include "lignum.name" . }}
             type: DirectoryOrCreate
+        {{- with .Values.agent.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}

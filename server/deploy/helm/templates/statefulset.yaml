@@ -18,7 +18,7 @@ metadata:
   labels:
     {{- include "lignum.labels" . | nindent 4 }}
 spec:
-  replicas: {{ int .Values.replicas }}
+  replicas: {{ if (.Values.restore).url }}0{{ else }}{{ int .Values.replicas }}{{ end }}
   serviceName: {{ $name }}-nodes
   # A new cluster needs all nodes, so an ordered start would wait forever for the first one.
   podManagementPolicy: Parallel
@@ -38,23 +38,19 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "lignum.pod" . | nindent 6 }}
-      {{- include "lignum.scheduling" .Values | nindent 6 }}
-      {{- with include "lignum.serviceAccount" . }}
-      serviceAccountName: {{ . | quote }}
-      {{- end }}
+      {{- include "lignum.nodePod" . | nindent 6 }}
       # logd exits within 5 s plus shutdown.delay, which is at most 60 s.
       terminationGracePeriodSeconds: 70
-      securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
       {{- if .Values.onePodPerHost }}
+        {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+        {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "lignum.nodeLabels" . | fromYaml)) }}
+        {{- $anti := $affinity.podAntiAffinity | default dict }}
+        {{- $_ := set $affinity "podAntiAffinity" (set $anti $key (append (get $anti $key | default list) $apart)) }}
+      {{- end }}
+      {{- with $affinity }}
       affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{- include "lignum.nodeLabels" . | nindent 18 }}
+        {{- toYaml . | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -91,11 +87,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
-            {{- range $variable, $value := omit $env "LOGD_TLS_NAMES" }}
-            - name: {{ $variable | quote }}
-              {{- /* toJson prints a large number without an exponent. */}}
-              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
-            {{- end }}
+            {{- include "lignum.variables" (omit $env "LOGD_TLS_NAMES") | trim | nindent 12 }}
           ports:
             - {name: lignum, containerPort: 7400}
             - {name: https, containerPort: 7402}
@@ -130,31 +122,9 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/lignum}
-            - {name: token, mountPath: /run/lignum, readOnly: true}
-            {{- if (.Values.tls).publicSecret }}
-            - {name: public-certificate, mountPath: /run/lignum-public, readOnly: true}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "lignum.mounts" . | nindent 12 }}
       volumes:
-        - name: token
-          secret:
-            secretName: {{ include "lignum.tokenSecret" . | quote }}
-            # 0440
-            defaultMode: 288
-            items:
-              - {key: token, path: token}
-        {{- with (.Values.tls).publicSecret }}
-        - name: public-certificate
-          secret:
-            secretName: {{ . | quote }}
-            defaultMode: 288
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "lignum.volumes" . | nindent 8 }}
   # Kubernetes keeps these volumes after a scale-down or an uninstallation.
   volumeClaimTemplates:
     - apiVersion: v1
@@ -162,10 +132,4 @@ spec:
       metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . | quote }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.persistence.size }}
+        {{- include "lignum.claim" . | nindent 8 }}
