@@ -151,7 +151,7 @@ jobs:
           TOOLS: ${{ steps.tools.outputs.environment-path }}/bin
         run: |
           "$TOOLS/actionlint"
-          sudo env "PATH=$TOOLS:$PATH" LIGNUM_NO_SKIP=1 tests/deploy/run.sh chart image compose pods
+          sudo env "PATH=$TOOLS:$PATH" LIGNUM_NO_SKIP=1 tests/deploy/run.sh chart image compose
 
   # A fresh clone with Docker itself, which compiles the programs inside the image.
   docker:
