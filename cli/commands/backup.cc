@@ -349,7 +349,7 @@ Result<void> list_corrupt(net::BackupRepository& repository, const std::string& 
   return {};
 }
 
-// Returns the clusters that have shown no sign of life since a successor began to make its own. The
+// Returns the clusters that have shown no sign of life since a successor's first backup. The
 // original keeps running beside the successor of a drill, so the ids alone prove nothing. The
 // listing reports the errors.
 std::set<std::string> replaced_clusters(storage::ObjectStore& store,

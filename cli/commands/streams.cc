@@ -81,9 +81,9 @@ A pattern such as 'k8s-*' changes all existing streams that match. For streams t
 later, see 'logctl policies'.
 
 --local-retention moves older records from the disks to the nodes' backup location (backup.url),
-where reads and searches still find them. That location then has their only copy, and the stream
-stays tiered. Read docs/operating/tiering.md first. 'forever' offloads no further records, and does
-not make a stream tiered.
+where reads and searches still find them. That location then has their only copy. Read
+docs/operating/tiering.md first. 'forever' offloads no further records, and does not make a stream
+tiered. 'off' makes a stream without offloaded records an ordinary one again.
 
 --divert pushes lets Loki, OTLP and Elasticsearch requests avoid a shard that has lost its quorum. A
 request that is retried during such an outage may be stored twice. With 'never', it waits instead.

@@ -442,7 +442,7 @@ void propose_stream_change(const Router& router, const Call& call, Respond respo
               });
 }
 
-// Changes `stream` to `updated`, unless one of its shards from `shard` on objects. Only their
+// Changes a stream to `updated`, unless one of its shards from `shard` on objects. Only their
 // groups know these two reasons:
 //
 // * A shard that has moved is never compacted. A move that is withdrawn after the seal still
