@@ -216,6 +216,7 @@ class Status(ClusterCase):
         self.grow(2, 3)
         for number in 1, 2:
             self.nodes[number].send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, self.nodes[number].pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
         def is_quick():
             began = time.monotonic()

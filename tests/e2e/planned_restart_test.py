@@ -21,7 +21,8 @@ from http_case import code_blocks, key_in
 
 HAPROXY = shutil.which("haproxy", path=os.environ["PATH"] + ":/usr/sbin")
 # Each test has its own loopback addresses, so that the fixed ports are free.
-NETWORKS = itertools.count(201)
+# ctest can run this script twice at the same time, once with several threads.
+NETWORKS = itertools.count(221 if "LOGD_REACTOR_THREADS" in os.environ else 201)
 RECORDS = "/v1/streams/app/records"
 
 
@@ -88,7 +89,8 @@ class Restart(NodeCase):
     def test_running_append_outlasts_tails_and_idle_connections(self):
         node = self.start_alone()
         idle, tail = self.connect(), self.connect()
-        idle.request("GET", "/livez")
+        # This starts the node's producer, which would otherwise use up the two seconds of the shutdown.
+        idle.request("POST", RECORDS, b"early")
         idle.getresponse().read()
         tail.request("GET", RECORDS + "?follow=true&last=1")
         followed = tail.getresponse()

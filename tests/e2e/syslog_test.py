@@ -219,7 +219,14 @@ class Senders(SyslogCase):
     more_flags = "--limits-connections-per-user", "40"
 
     def test_idle_connections_of_one_sender_make_room_for_another(self):
-        idle = [self.connect(transport, "127.0.0.2") for transport in ["tls"] + ["tcp"] * 50]
+        # Several threads would admit the connections in any order.
+        def decided():
+            return self.metric('connections{protocol="syslog"}') + self.metric("syslog_refused_connections_total")
+        idle, before = [], self.metric("syslog_refused_connections_total")
+        wait_until(lambda: decided() == before, "the end of earlier connections")
+        for transport in ["tls"] + ["tcp"] * 50:
+            idle.append(self.connect(transport, "127.0.0.2"))
+            wait_until(lambda: decided() >= before + len(idle), "the admission")
         self.assertEqual(idle[-1].recv(1), b"")
         for transport in "tcp", "tls", "tcp", "tls":
             self.connect(transport, "127.0.0.3").sendall(messages("other", [0]))
@@ -249,6 +256,9 @@ class Senders(SyslogCase):
 
     def test_one_sender_creates_at_most_half_of_the_streams(self):
         self.connect(source="127.0.0.4").sendall(b"".join(messages(f"made-up{number}", [0]) for number in range(505)))
+        # The streams are created one by one, which can take more than a minute on a busy machine.
+        for name in (f"syslog-made-up{number}" for number in range(50, 500, 50)):
+            wait_until(lambda: self.call(f"/v1/streams/{name}", key=self.admin).status == 200, name)
         self.wait_for_records("syslog-unknown", 5)
         self.send_datagrams([messages("real", [0])], source="127.0.0.5")
         self.wait_for_records("syslog-real", 1)
@@ -269,7 +279,9 @@ class Outages(SyslogCase):
         connection = self.connect()
         for app in "stop", "stop-udp":
             self.logctl("streams", "create", f"syslog-{app}")
-        wait_until(lambda: self.metric('connections{protocol="syslog"}') == 1, "the connection")
+        # The writer connects now, and not within the two seconds of the shutdown.
+        connection.sendall(messages("early", [0]))
+        self.wait_for_records("syslog-early", 1)
         # The messages are still in the sockets when the signal arrives.
         freeze(self.node.process)
         connection.sendall(messages("stop", range(300)))

@@ -147,8 +147,8 @@ class BucketSettings(TierCase):
         # A restart ends the lease.
         self.empty_cache()
         self.logctl("append", "app/0", "--expect-offset", str(RECORDS // 2), stdin="late\n")
-        self.wait_until(lambda: "offloading_paused" in self.problems(), "the pause is listed")
-        self.assertRegex(self.problems(), r"lifecycle\s+rule\s+'tidy'")
+        self.wait_until(lambda: "offloading_paused" in (text := self.problems())
+                        and "lifecycle rule 'tidy'" in " ".join(text.split()), "the pause is listed with its rule")
         shard = self.shards("app")[0]
         self.assertEqual(shard["tier"]["offloaded_records"], shard["end_offset"] - 1)
         self.proxy.settings.clear()

@@ -55,6 +55,7 @@ set_tests_properties(
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
   http_memory http_page http_reference http_search_limits peers scale search_progress upgrade
   alerts_missed_records http_counts demo_keep tutorial
+  planned_restart planned_restart_several_threads syslog_several_threads
   PROPERTIES PROCESSORS 2)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <cstddef>
 #include <deque>
 #include <filesystem>
@@ -76,6 +77,10 @@ TEST_F(SeveralThreadsTest, ConcurrentWritesReachEverySearchAndTail) {
   EXPECT_GE(threads_named("lignum-client"), kLoops);
   // The tails are still open, on all loops.
   app.reset();
+  // join() can return before the thread has left /proc.
+  const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+  while (threads_named("http-3") > 0 && std::chrono::steady_clock::now() < end)
+    std::this_thread::yield();
   EXPECT_EQ(threads_named("http-3"), 0U);
 }
 
