@@ -171,6 +171,7 @@ lignum_library(lignum_service
     service/load_measurement.cc
     service/node_handlers.cc
     service/node_ingest_rules.cc
+    service/position_read.cc
     service/quota.cc
     service/read_replies.cc
     service/authorization.cc

@@ -431,6 +431,9 @@ struct TailOptions {
   // With `query` and without `count`: pipeline or LogQL stages, whose rejected records the nodes
   // may skip.
   std::string filter_stages = {};
+  // For `logctl follow`: the nodes may empty the records, except for the positions in the files
+  // that have these names. The user then needs only the permission to write.
+  std::vector<std::string> position_names = {};
   // For logctl and the HTTP APIs: lets a tail that does not follow leave out unavailable shards
   // (net/client/tail/missing_shards.h). cursor() is then meaningless.
   std::shared_ptr<MissingShards> missing_shards = nullptr;

@@ -29,6 +29,7 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
+#include "server/service/position_read.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
 #include "storage/text/units.h"
@@ -278,7 +279,9 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kOffsets:
       return stream_requirement(Permission::kAnyPermission, request, table);
     case Body::kRead:
-      return stream_requirement(Permission::kRead, request, table);
+      return stream_requirement(
+          is_position_read(request.read()) ? Permission::kWrite : Permission::kRead, request,
+          table);
     case Body::kAppend:
       return stream_requirement(Permission::kWrite, request, table);
     case Body::kCreateStream:

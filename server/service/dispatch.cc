@@ -29,6 +29,7 @@
 #include "server/service/call.h"
 #include "server/service/forward.h"
 #include "server/service/node_handlers.h"
+#include "server/service/position_read.h"
 #include "server/service/quota.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
@@ -286,6 +287,8 @@ void dispatch(const ServiceContext& context, Call call, Respond respond) {
   call.account = {.name = account_name_of(context.router, call),
                   .direction = call.request.has_append() ? net::Account::Direction::kWrite
                                                          : net::Account::Direction::kRead};
+  if (is_position_read(call.request.read()))
+    respond = with_only_positions(call.request.read(), std::move(respond));
   if (reveals_content(call.request)) respond = checked_again(context, call, std::move(respond));
   const auto back = std::make_shared<Respond>(std::move(respond));
   auto allowed = check_request(context.router, context.access, call.caller, call.request);

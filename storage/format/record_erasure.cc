@@ -5,19 +5,23 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
 #include "storage/format/compression.h"
 #include "storage/format/offset_set.h"
+#include "storage/format/record.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/format/record_codec.h"
@@ -26,23 +30,35 @@ namespace lignum {
 
 namespace {
 
+// Appends a record that has no key, no value, and at most one header.
+void append_empty_record(const RecordFields& record, std::optional<std::string_view> header,
+                         std::string_view header_value, std::vector<std::byte>& out) {
+  const auto text_bytes = [](std::string_view text) {
+    return varint_bytes(std::ssize(text)) + text.size();
+  };
+  // The attributes, the key, the value and the number of headers take one byte each.
+  const std::size_t bytes = 4 + varint_bytes(record.timestamp_delta) +
+                            varint_bytes(record.offset_delta) +
+                            (header ? text_bytes(*header) + text_bytes(header_value) : 0);
+  append_varint(out, static_cast<std::int64_t>(bytes));
+  out.resize(out.size() + bytes);
+  RecordWriter writer(std::span(out).last(bytes));
+  writer.byte(record.placeholder ? kPlaceholderAttribute : 0);
+  writer.varint(record.timestamp_delta);
+  writer.varint(record.offset_delta);
+  writer.nullable_bytes(std::nullopt);  // key
+  writer.nullable_bytes(std::nullopt);  // value
+  writer.varint(header ? 1 : 0);
+  if (!header) return;
+  writer.nullable_bytes(std::as_bytes(std::span(*header)));
+  writer.nullable_bytes(std::as_bytes(std::span(header_value)));
+}
+
 // Without a header, a placeholder is never larger than the record that it replaces.
-void append_placeholder(const RecordFields& record, std::optional<std::string_view> header,
+void append_placeholder(RecordFields record, std::optional<std::string_view> header,
                         std::vector<std::byte>& out) {
-  std::vector<std::byte> body{std::byte{kPlaceholderAttribute}};
-  append_varint(body, record.timestamp_delta);
-  append_varint(body, record.offset_delta);
-  append_varint(body, -1);  // key
-  append_varint(body, -1);  // value
-  append_varint(body, header ? 1 : 0);
-  if (header) {
-    const Bytes name = std::as_bytes(std::span(*header));
-    append_varint(body, static_cast<std::int64_t>(name.size()));
-    body.insert(body.end(), name.begin(), name.end());
-    append_varint(body, 0);
-  }
-  append_varint(out, static_cast<std::int64_t>(body.size()));
-  out.insert(out.end(), body.begin(), body.end());
+  record.placeholder = true;
+  append_empty_record(record, header, {}, out);
 }
 
 struct ReplacedRecords {
@@ -96,6 +112,36 @@ Result<std::vector<std::byte>> assemble_batch(Bytes original, Codec original_cod
 }
 
 }  // namespace
+
+Result<std::vector<std::byte>> empty_records(Bytes batch, std::string_view header,
+                                             FunctionRef<std::string(std::string_view value)> keep,
+                                             std::size_t& decoded_bytes) {
+  TRY_ASSIGN(reader, BatchReader::open(batch));
+  decoded_bytes += reader.remaining().size();
+  std::vector<std::byte> emptied;
+  for (RecordCursor records(reader.remaining()); !records.at_end();) {
+    RecordFields fields;
+    std::string kept;
+    auto error = parse_record(records, fields);
+    for (std::int64_t i = 0; i < fields.header_count && !error && kept.empty(); ++i) {
+      HeaderView found;
+      error = parse_header(fields.headers, found);
+      if (error || found.key != header || !found.value) continue;
+      kept = keep({reinterpret_cast<const char*>(found.value->data()), found.value->size()});
+    }
+    if (error) return fail(Errc::kInvalidArgument, fmt::format("a record is invalid: {}", *error));
+    fields.timestamp_delta = 0;
+    append_empty_record(fields, kept.empty() ? std::nullopt : std::optional(header), kept, emptied);
+  }
+  // With the producer's ID and sequence, a writer could make its next batch look like a duplicate.
+  const BatchHeader anonymous{.base_offset = reader.header().base_offset,
+                              .last_offset_delta = reader.header().last_offset_delta,
+                              .producer_id = -1,
+                              .producer_epoch = -1,
+                              .base_sequence = -1,
+                              .record_count = reader.header().record_count};
+  return assemble_batch(encode_batch(anonymous, {}), Codec::kNone, emptied);
+}
 
 Result<bool> erase_records(Entry& batch, const OffsetSet& erased, std::size_t* decoded_bytes) {
   EntryHeader& header = batch.header;

@@ -8,9 +8,13 @@
 // Everything here is pure and safe from any thread.
 
 #include <cstddef>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
+#include "raft/base/payload.h"
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
 
@@ -36,5 +40,12 @@ inline constexpr std::size_t kEraseRangesMax = 10'000;
 // be decoded, its uncompressed size is added to `*decoded_bytes`, unless that is null.
 [[nodiscard]] Result<bool> erase_records(Entry& batch, const OffsetSet& erased,
                                          std::size_t* decoded_bytes = nullptr);
+
+// Returns a copy of a batch whose records have the same offsets, but no content, times or producer.
+// For each header named `header`, `keep` returns the value that the copy gets, or an empty text to
+// omit it. Adds the uncompressed size of the batch to `decoded_bytes`. Fails like erase_records().
+[[nodiscard]] Result<std::vector<std::byte>> empty_records(
+    Bytes batch, std::string_view header, FunctionRef<std::string(std::string_view value)> keep,
+    std::size_t& decoded_bytes);
 
 }  // namespace lignum

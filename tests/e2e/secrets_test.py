@@ -28,7 +28,7 @@ from clients.raw import crc32c, one_partition, pack, text  # noqa: E402
 from node import freeze  # noqa: E402
 
 # Field numbers in client.proto.
-HELLO, RESOLVE, TRIM, LOG_LEVEL, JOIN, USERS, CONSUMERS = 10, 12, 20, 23, 26, 31, 33
+HELLO, RESOLVE, READ, TRIM, LOG_LEVEL, JOIN, USERS, CONSUMERS = 10, 12, 15, 20, 23, 26, 31, 33
 
 
 def wait_for(condition, describe=lambda: "", seconds=60):
@@ -398,6 +398,33 @@ class Audit(Case):
         self.assertEqual(log.count("outcome=refused"), 6, log)
         for unwanted in (key, token, "\nforged", "\x1b", "y" * 600):
             self.assertNotIn(unwanted, log)
+
+    def test_writer_reads_only_the_positions_that_it_names(self):
+        node = self.node
+        node.add_user("ada", "--admin")
+        writer, outsider = (node.native(node.add_user(name, "--write", name)) for name in ("app", "other"))
+        node.logctl("streams", "create", "app", "--shards", "1")
+        own, foreign = "0123456789ab", "ba9876543210"
+        # Each batch expands to 1 MB, so one reply cannot cover them all.
+        lines = self.directory / "lines"
+        lines.write_text(("ERROR hunter2 " + "x" * 9985 + "\n") * 90)
+        for number in range(10):
+            node.logctl("append", "app", lines, "--compress", "zstd", "--key", "hunter2", "-F", "pin=hunter2",
+                        "-F", f"file_position={foreign}:7/cafe,{own}:{number},short:1")
+        read = {1: writer.stream("app")[0], 4: 1 << 20, 18: [own, "short", ""]}
+        offset, replies, records = 0, 0, b""
+        while offset < 900:
+            header, payload = writer.ask({READ: read | ({3: offset} if offset else {})})
+            offset, replies, records = decode(decode(header)[READ])[2], replies + 1, records + payload
+        self.assertGreater(replies, 1)
+        # The times, the producer, its epoch and its sequence in the header of the first batch.
+        self.assertEqual(struct.unpack_from(">qqqhi", records, 27), (0, 0, -1, -1, -1))
+        self.assertEqual([records.count(f"{own}:{number}".encode()) for number in range(10)], [90] * 10)
+        self.assertNotRegex(records, rb"hunter2|xxx|cafe|short|level|" + foreign.encode())
+        self.assertIn(b"may not write", outsider.ask({READ: read})[0])
+        # No names, a level mask, a query, a count, stages, and a field of a later version.
+        for more in {18: []}, {6: 1 << 17}, {10: "hunter2"}, {11: {3: "pin"}}, {13: {3: "pin"}}, {16: "x"}, {999: 1}:
+            self.assertIn(b"may not read", writer.ask({READ: read | more})[0], more)
 
     def test_permission_on_a_group_reveals_no_stream(self):
         node = self.node

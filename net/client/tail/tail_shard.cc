@@ -165,6 +165,8 @@ TailRequest TailShard::read(const TailPosition& from, MonotonicTime now, std::ui
   }
   body.set_wait_ms(wait_ms);
   body.set_known_shards(known_shards_);
+  body.mutable_position_names()->Add(settings_.position_names.begin(),
+                                     settings_.position_names.end());
   describe_read(body);
   return request;
 }

@@ -89,6 +89,7 @@ class TailShard {
     // As in ReadRequest.
     bool with_stats = false;
     std::string filter_stages = {};
+    std::vector<std::string> position_names = {};
 
     // Sets the parts of a read that all shards of the tail share. A count ends before `end`.
     void describe_read(wire::ReadRequest& request, std::optional<Offset> end = {}) const;

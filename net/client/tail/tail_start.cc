@@ -217,7 +217,8 @@ void TailReader::begin_streams(std::vector<TailStream> streams, MonotonicTime no
                .until = tail.until,
                .backoff = options_.backoff,
                .with_stats = tail.on_search != nullptr,
-               .filter_stages = tail.filter_stages};
+               .filter_stages = tail.filter_stages,
+               .position_names = tail.position_names};
   if (tail.start.kind == TailStart::Kind::kTime) {
     settings_.since = tail.start.time;
     if (tail.start.by_event_time) event_since_ = tail.start.time;
