@@ -13,7 +13,10 @@
 #include <cstdint>
 #include <cstdlib>
 #include <expected>
+#include <iterator>
+#include <set>
 #include <span>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,6 +27,7 @@
 #include "cli/apply/diff.h"
 #include "cli/apply/plan.h"
 #include "cli/config/alerts_call.h"
+#include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "net/client/admin/access_admin.h"
 #include "net/client/admin/admin_client.h"
@@ -37,6 +41,7 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "storage/format/feature_level.h"
+#include "storage/text/encoding.h"
 #include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
@@ -77,6 +82,17 @@ bool is_pending(const Plan& plan, std::string_view list, const std::string& name
 
 bool is_pending_principal(const Plan& plan, const std::string& name) {
   return is_pending(plan, "users", name) || is_pending(plan, "roles", name);
+}
+
+// Returns the value of the environment variable that a member names.
+Result<std::string> secret_of(const json::object& members, std::string_view member) {
+  const std::string variable = text_member(members, member);
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
+  const char* const value = std::getenv(variable.c_str());
+  if (value != nullptr && !strip(value).empty()) return value;
+  // A key that was pasted in place of the name must not reach the log of a CI job.
+  if (variable.starts_with("lgn_")) return bad_member(member, "name a variable that holds the key");
+  return bad_member(member, fmt::format("the environment variable {} is not set", variable));
 }
 
 // The default owner is the caller, so the same files would give different results for two people.
@@ -289,9 +305,38 @@ Result<User> requested_principal(const PlanStep& step, bool is_role) {
   User user;
   user.name = step.name;
   for (const auto& [name, value] : step.request) {
+    if (!is_role && name == "key_env") continue;
+    if (name == "key")
+      return bad_member(name, "keys do not belong in files; name a variable in key_env");
     TRY(is_role ? read_role_member(name, value, user) : read_user_member(name, value, user));
   }
   return user;
+}
+
+// The variable can hold several keys, so that clients can change to a new one without downtime.
+Result<std::set<std::string>> requested_keys(const PlanStep& step) {
+  TRY_ASSIGN(text, secret_of(step.request, "key_env"));
+  std::istringstream words(text);
+  return std::set(std::istream_iterator<std::string>(words), std::istream_iterator<std::string>());
+}
+
+// `request` is the dry run of the user's settings.
+Result<void> check_keys(Session& session, const Plan& plan, wire::Request request, PlanStep& step) {
+  TRY_ASSIGN(keys, requested_keys(step));
+  const auto stored = plan.stored.keys.find(step.name);
+  const net::KeyChanges changes = net::key_changes(
+      stored == plan.stored.keys.end() ? std::vector<User::Key>() : stored->second, keys);
+  for (const std::string& key : changes.added) {
+    request.mutable_users()->set_key(key);
+    TRY(flag_value("key_env", send_dry_run(session.client, request)));
+  }
+  json::object after = step.after.value_or(json::object());
+  if (!changes.added.empty()) after["new_keys"] = changes.added.size();
+  step.revokes_keys = !changes.revoked.empty();
+  if (step.revokes_keys)
+    after["revoked_keys"] = json::array(changes.revoked.begin(), changes.revoked.end());
+  step.after = std::move(after);
+  return {};
 }
 
 // Providers are not in the files, so they are what a new cluster most often lacks.
@@ -318,7 +363,7 @@ Result<void> check_principal_step(Session& session, const Plan& plan, PlanStep& 
   wire::UsersRequest& change = *request.mutable_users();
   change.set_dry_run(true);
   *(IsRole ? change.mutable_set_role() : change.mutable_set()) = net::encode_user(user);
-  TRY_ASSIGN(response, send_dry_run(session.client, std::move(request)));
+  TRY_ASSIGN(response, send_dry_run(session.client, request));
   if (response.users().users_size() != 1) return std::unexpected(net::unexpected_reply());
   step.after = principal_members(net::decode_user(response.users().users(0)));
   if (plan.stored.principals.empty()) {
@@ -326,17 +371,24 @@ Result<void> check_principal_step(Session& session, const Plan& plan, PlanStep& 
                 "the cluster has no users yet; create the first one with 'logctl users add NAME "
                 "--admin', and log in");
   }
+  const bool has_keys = step.request.contains("key_env");
+  if (has_keys) TRY(check_keys(session, plan, std::move(request), step));
   if (IsRole && changes_object(step)) TRY(check_providers(session, plan, user));
   if (step.before) return {};
   if (plan.stored.principals.contains(step.name) || is_pending_principal(plan, step.name)) {
     return bad_member("name", "users and roles share their names, and this one is taken");
   }
-  if (!IsRole) step.remark = fmt::format("needs a key: logctl users keys add {}", step.name);
+  if (!IsRole && !has_keys)
+    step.remark = fmt::format("needs a key: logctl users keys add {}", step.name);
   return {};
 }
 
 Result<void> put_user_step(Session& session, const PlanStep& step) {
   TRY_ASSIGN(user, requested_principal(step, false));
+  if (step.request.contains("key_env")) {
+    TRY_ASSIGN(keys, requested_keys(step));
+    return net::put_user_with_keys(session.client, user, keys);
+  }
   if (step.before) return session.client.set_user(user);
   // Every user is created with a key, which must not end up in the log of a CI job. If the unknown
   // key were permanent, the cluster would let its last real administrator be removed.
@@ -385,12 +437,7 @@ Result<void> resolve_receiver(json::object& members) {
   if (!members.contains("url_env")) return {};
   if (members.contains("url"))
     return bad_member("url", "url_env is also given; remove one of them");
-  const std::string variable = text_member(members, "url_env");
-  // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
-  const char* const url = std::getenv(variable.c_str());
-  if (url == nullptr || *url == '\0') {
-    return bad_member("url_env", fmt::format("the environment variable {} is not set", variable));
-  }
+  TRY_ASSIGN(url, secret_of(members, "url_env"));
   members.erase("url_env");
   members["url"] = url;
   return {};
@@ -581,6 +628,7 @@ Result<Inventory> fetch_inventory(Session& session) {
   inventory.is_admin = users.empty();
   for (const User& user : users) {
     inventory.principals.insert(user.name);
+    inventory.keys[user.name] = user.keys;
     inventory.is_admin |= std::ranges::count(user.rules, "admin", &AccessRule::permission) > 0;
   }
   for (const auto& [name, role] : inventory.objects["roles"]) inventory.principals.insert(name);

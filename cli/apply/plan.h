@@ -12,6 +12,7 @@
 
 #include "cli/apply/definitions.h"
 #include "cli/config/session.h"
+#include "net/client/client.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -30,6 +31,8 @@ struct Inventory {
   // The names of users, including those of single sign-on, and of roles. It is complete only for an
   // administrator, and empty if the cluster has no users.
   std::set<std::string> principals;
+  // The keys of each visible user.
+  std::map<std::string, std::vector<User::Key>> keys;
   bool is_admin = false;
 };
 
@@ -66,6 +69,8 @@ struct PlanStep {
   std::string set_before{}, set_after{};
   // If not empty, how the change can delete records, and another consequence.
   std::string data_loss{}, remark{};
+  // Revoking a key cannot be undone, so it needs the same confirmation as a deletion.
+  bool revokes_keys = false;
 
   // The object in messages, such as "alert shop-5xx".
   [[nodiscard]] std::string title() const { return kind->noun + (" " + name); }

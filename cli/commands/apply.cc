@@ -199,8 +199,8 @@ Outcome run_apply(Session& session, const ApplyOptions& options,
         fmt::format("nothing was changed, because {}; if that is intended, add --allow-data-loss{}",
                     risk, options.yes ? "" : " --yes"));
   }
-  const bool deletes =
-      std::ranges::any_of(plan.steps, [](const PlanStep& step) { return !step.after; });
+  const bool deletes = std::ranges::any_of(
+      plan.steps, [](const PlanStep& step) { return !step.after || step.revokes_keys; });
   if ((losses > 0 || deletes) && !options.yes) {
     TRY(confirm(terminal, summary, "yes"));
     // The question may have been open for hours, and the answer covers only what was shown.

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <utility>
 
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -21,6 +22,13 @@ namespace lignum::net {
 using KeyHash = std::array<std::byte, 32>;
 
 [[nodiscard]] KeyHash hash_key(std::string_view key);
+
+// Returns the first bytes of a hash, by which a listing of users identifies a key.
+[[nodiscard]] std::string key_fingerprint(const KeyHash& hash);
+
+// Fails with kInvalidArgument unless a key that an administrator has chosen has the form of a
+// generated one, and looks random. The message does not quote it.
+[[nodiscard]] Result<void> check_chosen_key(std::string_view key);
 
 // Compares in constant time.
 [[nodiscard]] bool is_same_key(const KeyHash& left, const KeyHash& right);

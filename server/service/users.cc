@@ -53,6 +53,7 @@ void encode_user(const User& user, wire::User& out) {
     encoded.set_number(key.number);
     encoded.set_created_us(to_micros(key.created));
     encoded.set_used_us(to_micros(key.used));
+    encoded.set_fingerprint(net::key_fingerprint(key.hash));
     if (key.expires) encoded.set_expires_us(to_micros(*key.expires));
   }
   out.set_write_rate(user.write_rate);
@@ -156,6 +157,19 @@ Result<std::optional<WallTime>> key_expiry(const wire::UsersRequest& request,
     return fail(Errc::kInvalidArgument, "a key that expires lasts at most 3650d");
   }
   return router.now().wall + static_cast<std::int64_t>(request.key_lifetime_ms()) * kMillisecond;
+}
+
+// Returns the request's key for `user`, or else a generated one.
+Result<std::string> new_key(const ServiceContext& context, const wire::UsersRequest& request,
+                            std::string_view user) {
+  if (!request.has_key()) return context.info.make_user_key();
+  TRY(net::check_chosen_key(request.key()));
+  // HTTP clients present only the key, so it must identify one user.
+  const auto users = context.router.users();
+  const User* const owner = users->find_by_key(net::hash_key(request.key()));
+  if (owner == nullptr || owner->name == user) return request.key();
+  return fail(Errc::kInvalidArgument,
+              fmt::format("user '{}' already has this key; give each user its own", owner->name));
 }
 
 Result<Change> role_change(const wire::UsersRequest& request, const Router& router) {
@@ -269,13 +283,12 @@ Result<Change> logout_change(const Call& call, const AccessTable& users) {
 
 Result<Change> change_of(const ServiceContext& context, const Call& call) {
   const wire::UsersRequest& request = call.request.users();
-  const NodeInfo& info = context.info;
   TRY_ASSIGN(expires, key_expiry(request, context.router));
   using Body = wire::UsersRequest::ChangeCase;
   switch (request.change_case()) {
     case Body::kAdd: {
       TRY_ASSIGN(user, decode_user(request.add()));
-      std::string key = info.make_user_key();
+      TRY_ASSIGN(key, new_key(context, request, user.name));
       return Change{.command = encode_add_user(user, net::hash_key(key), expires),
                     .user = user.name,
                     .key = std::move(key)};
@@ -289,7 +302,7 @@ Result<Change> change_of(const ServiceContext& context, const Call& call) {
       return Change{.command = encode_remove_user(request.remove()), .user = request.remove()};
     case Body::kAddKey: {
       TRY(check_name("user", request.add_key()));
-      std::string key = info.make_user_key();
+      TRY_ASSIGN(key, new_key(context, request, request.add_key()));
       return Change{.command = encode_add_key(request.add_key(), net::hash_key(key), expires),
                     .user = request.add_key(),
                     .key = std::move(key)};
@@ -366,13 +379,14 @@ void list_users(const ServiceContext& context, const Call& call, Respond respond
   });
 }
 
-ServiceReply preview_user_change(const wire::UsersRequest& request) {
+ServiceReply preview_user_change(const ServiceContext& context, const wire::UsersRequest& request) {
   if (!request.has_set() && !request.has_set_role()) {
     return failure(Error(Errc::kInvalidArgument, "only `set` and `set_role` have a dry run"));
   }
   const Result<User> user = request.has_set() ? decode_user(request.set())
                                               : decode_user(request.set_role(), UserKind::kRole);
   if (!user) return failure(user.error());
+  if (const auto key = new_key(context, request, user->name); !key) return failure(key.error());
   ServiceReply result;
   encode_user(*user, *result.response.mutable_users()->add_users());
   return result;
@@ -413,8 +427,9 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
   if (request.change_case() == wire::UsersRequest::CHANGE_NOT_SET) {
     return list_users(context, call, std::move(respond));
   }
-  if (request.dry_run()) return respond(preview_user_change(request));
-  if (!request.has_set_provider() && !request.has_log_in() && !request.has_log_out()) {
+  if (request.dry_run()) return respond(preview_user_change(context, request));
+  if (!request.has_set_provider() && !request.has_log_in() && !request.has_log_out() &&
+      !request.has_key()) {
     return propose_user_change(context, call, std::move(respond));
   }
   // These commands are derived from the table, so it must be current.

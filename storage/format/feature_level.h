@@ -27,6 +27,8 @@ inline constexpr FeatureLevel kDeleteByIdLevel{2};
 inline constexpr FeatureLevel kStreamOriginLevel{2};
 // Since version 1.1, a node can validate the settings of a stream or a user without storing them.
 inline constexpr FeatureLevel kDryRunLevel{2};
+// Since version 1.1, an administrator can choose a key.
+inline constexpr FeatureLevel kChosenKeysLevel{2};
 // Since version 1.1, a snapshot may send column files without expanding them.
 inline constexpr FeatureLevel kColumnSnapshotsLevel{2};
 // Since version 1.1, the pipeline of a stored rule may compute, assign and mask fields, and its

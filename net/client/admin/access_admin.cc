@@ -1,9 +1,11 @@
 #include "net/client/admin/access_admin.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <expected>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -14,6 +16,7 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "net/wire/client_credentials.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -34,6 +37,7 @@ Result<CallResult> call_sso(Client& client, wire::UsersRequest body) {
       provider.has_device_client_secret()) {
     request.set_min_feature_level(kSsoExtensionsLevel.value());
   }
+  if (body.has_key()) request.set_min_feature_level(kChosenKeysLevel.value());
   *request.mutable_users() = std::move(body);
   const Retry retry = operation_of(request).retry;
   CallResult result = admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
@@ -115,7 +119,8 @@ User decode_user(const wire::User& user) {
   for (const wire::UserKey& key : user.keys()) {
     out.keys.push_back({.number = key.number(),
                         .created = wall_time(key.created_us()),
-                        .used = wall_time(key.used_us())});
+                        .used = wall_time(key.used_us()),
+                        .fingerprint = key.fingerprint()});
     if (key.expires_us() != 0) out.keys.back().expires = wall_time(key.expires_us());
   }
   out.matches.assign(user.matches().begin(), user.matches().end());
@@ -150,6 +155,41 @@ Result<NewKey> add_expiring_key(Client& client, std::string_view user,
   wire::UsersRequest change;
   change.set_add_key(std::string(user));
   return request_expiring_key(client, std::move(change), lifetime);
+}
+
+KeyChanges key_changes(const std::vector<User::Key>& stored, const std::set<std::string>& keys) {
+  KeyChanges changes{.added = keys, .revoked = {}};
+  for (const User::Key& key : stored) {
+    const auto is_same = [&key](const std::string& wanted) {
+      return !key.expires && key_fingerprint(hash_key(wanted)) == key.fingerprint;
+    };
+    if (std::erase_if(changes.added, is_same) == 0) changes.revoked.push_back(key.number);
+  }
+  return changes;
+}
+
+Result<void> put_user_with_keys(Client& client, const User& user,
+                                const std::set<std::string>& keys) {
+  TRY_ASSIGN(users, client.list_users());
+  const auto stored = std::ranges::find(users, user.name, &User::name);
+  bool exists = stored != users.end();
+  const KeyChanges changes = key_changes(exists ? stored->keys : std::vector<User::Key>(), keys);
+  // Settings that are as wanted are not set again, which would fill the audit log.
+  if (exists && encode_user(*stored).SerializeAsString() != encode_user(user).SerializeAsString())
+    TRY(client.set_user(user));
+  // Keys are added first, so that the user is never locked out.
+  for (const std::string& key : changes.added) {
+    wire::UsersRequest change;
+    change.set_key(key);
+    if (std::exchange(exists, true)) {
+      change.set_add_key(user.name);
+    } else {
+      *change.mutable_add() = encode_user(user);
+    }
+    TRY(send_sso_change(client, std::move(change)));
+  }
+  for (const std::uint32_t number : changes.revoked) TRY(client.remove_key(user.name, number));
+  return {};
 }
 
 Result<std::vector<User>> list_roles(Client& client) {

@@ -6,7 +6,9 @@
 // another AdminClient. Changes may fail with kUnknownOutcome.
 
 #include <chrono>
+#include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +28,20 @@ namespace lignum::net {
                                                std::chrono::milliseconds lifetime);
 [[nodiscard]] Result<NewKey> add_expiring_key(Client& client, std::string_view user,
                                               std::chrono::milliseconds lifetime);
+
+// What turns the `stored` keys of a user into exactly `keys`, none of which expires.
+struct KeyChanges {
+  std::set<std::string> added;
+  // The values of User::Key::number.
+  std::vector<std::uint32_t> revoked;
+};
+[[nodiscard]] KeyChanges key_changes(const std::vector<User::Key>& stored,
+                                     const std::set<std::string>& keys);
+// Creates `user` or replaces its settings, and makes `keys`, which must not be empty, its only
+// keys. This takes several requests; after a failure, the same call completes the change. Fails
+// with kInvalidArgument for a weak key, and with kUnsupported on version 1.0.
+[[nodiscard]] Result<void> put_user_with_keys(Client& client, const User& user,
+                                              const std::set<std::string>& keys);
 
 // A role is a User with `matches` and without keys. set_role() replaces its rules, quotas and
 // matches.

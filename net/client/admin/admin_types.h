@@ -281,6 +281,8 @@ struct User {
     WallTime created{};
     WallTime used{};  // last use, to the hour; WallTime(): never
     std::optional<WallTime> expires{};
+    // Identifies the key to a caller that has it. Empty if the node runs version 1.0.
+    std::string fingerprint{};
   };
   // Set only by list_users().
   std::vector<Key> keys;
