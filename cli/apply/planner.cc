@@ -154,6 +154,11 @@ class Planner {
     }
     if (list == "settings" && step.name == kDiskMinSetting && step.after && changes_object(step))
       step.data_loss = "lets a node with a far lower limits.disk evict the records of all replicas";
+    if (list == "settings" && step.name == kDiskDefaultSetting) {
+      const auto percent = disk_default_of(text_member(after, "value"));
+      if (percent && percent < disk_default_of(text_member(before, "value")).value_or(100))
+        step.data_loss = "lets the nodes evict records at a lower disk usage";
+    }
     if (list == "ingest_rules" && changes_object(step)) {
       step.data_loss = ingest_rule_data_loss(step.name, before, after, plan_.stored.objects[list]);
     }

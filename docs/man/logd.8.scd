@@ -67,6 +67,9 @@ rejected.
 	Failure domain of this node, such as a rack or data center. The replicas of a group are spread
 	across zones. Default: the node is its own zone.
 
+*--zone-file* _FILE_ (*LOGD_ZONE_FILE*, _zone_file_)
+	File that contains the zone, unless *--zone* is set. It is read at startup.
+
 *--cluster-replace-after* _DURATION_ (*LOGD_CLUSTER_REPLACE_AFTER*, _cluster.replace_after_)
 	Rebuild a node's replicas elsewhere after it has been unreachable for this long. Default: 10m.
 
@@ -239,7 +242,8 @@ rejected.
 	Disk space that the logs may take: a percentage of the file system, such as 80%, a size, or off.
 	Above it, the oldest records of the streams that allow eviction are deleted on all replicas. Files
 	of other programs do not count. Preallocated segments and internal streams count only if the file
-	system has no room for them above the limit. Default: off.
+	system has no room for them above the limit. Default: auto, which is the cluster's setting
+	_limits.disk_default_.
 
 *--outbound-allow* _NETWORKS_ (*LOGD_OUTBOUND_ALLOW*, _outbound.allow_)
 	The loopback, private and link-local networks in which the node may reach

@@ -296,24 +296,16 @@ void App::Impl::watch_directory() {
 }
 
 Result<void> App::Impl::start_disk_limit() {
-  const Options& options = settings_.options;
-  disk_capacity_ = disk_use(options.data).second;
-  host_->disk_limit().ledger()->set_capacity(disk_capacity_);
-  if (!options.disk_max) return {};
-  const DiskLimit::Size size = disk_limit_size(*options.disk_max, disk_capacity_);
-  TRY(check_disk_limit(size, report_.groups - 1, logging_));
-  host_->disk_limit().set(size);
-  return {};
+  watch_disk_size();
+  const std::optional<DiskAmount>& own = settings_.options.disk_max;
+  if (!own || own->is_off()) return {};
+  return check_disk_limit(disk_limit_size(*own, disk_capacity_), report_.groups - 1, logging_);
 }
 
 void App::Impl::watch_disk_size() {
-  const Options& options = settings_.options;
   // The limit never falls: in a shared pool, as with ZFS, other programs reduce the reported size.
-  const std::uint64_t capacity = disk_use(options.data).second;
-  if (capacity <= disk_capacity_) return;
-  disk_capacity_ = capacity;
-  host_->disk_limit().ledger()->set_capacity(capacity);
-  if (options.disk_max) host_->disk_limit().set(disk_limit_size(*options.disk_max, capacity));
+  disk_capacity_ = std::max(disk_capacity_, disk_use(settings_.options.data).second);
+  update_disk_limit(settings_.options, disk_capacity_, *host_);
 }
 
 void App::Impl::warn_if_no_users() {
@@ -589,6 +581,7 @@ void App::Impl::open_tier(const SegmentStoreOptions& segments) {
 }
 
 Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber& start) {
+  TRY_ASSIGN(zone, zone_of(settings_.options));
   net::RpcServerOptions options = rpc_options(settings_.options, *resources_, logging_);
   options.tls = keys_.server();
   options.session.hello = hello_of(host_->identity(), options.session.limits);
@@ -633,7 +626,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
       .reactors = reactors,
       .address =
           settings_.options.advertise.empty() ? bound_address() : settings_.options.advertise,
-      .zone = settings_.options.zone,
+      .zone = zone,
       .start = start,
       .root = storage_->root(),
       .addresses = joined.addresses,
@@ -727,7 +720,7 @@ GrowthPolicy App::Impl::growth_policy() const {
   const Options& options = settings_.options;
   const auto [used, capacity] = disk_use(options.data);
   const std::uint64_t limit =
-      options.disk_max ? disk_limit_size(*options.disk_max, capacity).limit : capacity;
+      host_->disk_limit().is_limited() ? host_->disk_limit().limit() : capacity;
   const std::uint64_t replicas = std::min<std::uint64_t>(
       replicas_for(resources_->cores(), resources_->memory().total),
       replicas_within(limit, capacity - used, host_->router().hosted_groups()->size()));

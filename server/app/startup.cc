@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <expected>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <future>
 #include <memory>
@@ -42,6 +43,7 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
 #include "server/process/logging.h"
@@ -61,6 +63,7 @@
 #include "storage/node/identity_file.h"
 #include "storage/node/leveldb_state_store.h"
 #include "storage/node/state_store.h"
+#include "storage/text/cluster_settings.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
@@ -474,6 +477,31 @@ DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity
   const std::uint64_t share =
       std::min(capacity / 100 * amount.percent, DiskLimit::highest_for(capacity));
   return {.limit = amount.percent == 0 ? amount.bytes : share, .capacity = capacity};
+}
+
+void update_disk_limit(const Options& options, std::uint64_t capacity, GroupHost& host) {
+  DiskLimit& limit = host.disk_limit();
+  limit.ledger()->set_capacity(capacity);
+  const auto percent = disk_default_of(host.router().documents()->setting(kDiskDefaultSetting));
+  DiskLimit::Size size = disk_limit_size(
+      options.disk_max.value_or(DiskAmount{.percent = percent.value_or(0)}), capacity);
+  // A node refuses to start with too low a limit of its own. That of the cluster must not stop it.
+  if (!options.disk_max && size.limit > 0) {
+    size.limit =
+        std::max(size.limit, DiskLimit::kBytesPerGroupMin * host.router().hosted_groups()->size());
+  }
+  if (size.limit == 0 && limit.is_set()) size.limit = DiskLimit::kUnlimited;
+  if (size.limit > 0) limit.set(size);
+}
+
+Result<std::string> zone_of(const Options& options) {
+  if (!options.zone.empty() || options.zone_file.empty()) return options.zone;
+  std::ifstream file(options.zone_file);
+  std::string zone;
+  std::getline(file, zone);
+  if (file.is_open() && !file.bad()) return std::string(strip(zone));
+  return fail(Errc::kInvalidArgument,
+              fmt::format("zone_file: cannot read '{}'", options.zone_file));
 }
 
 Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups, Logging& logging) {

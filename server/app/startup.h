@@ -26,6 +26,7 @@
 #include "server/base/env.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
+#include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
 #include "server/peer/join.h"
 #include "server/process/credentials.h"
@@ -127,6 +128,10 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 // Resolves limits.disk for a file system of `capacity` bytes. A percentage is lowered if it would
 // leave the node no room to work.
 [[nodiscard]] DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity);
+// Gives the node its own limits.disk, or else the cluster's limits.disk_default.
+void update_disk_limit(const Options& options, std::uint64_t capacity, GroupHost& host);
+// Returns the setting `zone`, or else the first line of `zone_file`.
+[[nodiscard]] Result<std::string> zone_of(const Options& options);
 // Fails if the limit is too small for `groups` data groups, and warns if it is too large.
 [[nodiscard]] Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups,
                                             Logging& logging);

@@ -78,6 +78,12 @@ class DiskLimit {
   };
   // Sets or changes the limit, which must not be 0. Without a call, the node has none.
   void set(const Size& size) EXCLUDES(mutex_);
+  // The limit of a node whose limit was turned off. Its groups keep reporting, which ends any
+  // pacing of appends, and keeps their usage current for the next real limit.
+  static constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 56;
+  [[nodiscard]] bool is_limited() const EXCLUDES(mutex_) {
+    return is_set_ && limit() != kUnlimited;
+  }
   [[nodiscard]] bool is_set() const { return is_set_; }
   // Sets the limit that the cluster has accepted, for the following forecasts. 0 accepts any.
   void set_accepted(std::uint64_t bytes) { accepted_ = bytes; }

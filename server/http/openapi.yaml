@@ -2534,7 +2534,7 @@ components:
         - $ref: "#/components/schemas/StreamSettings"
 
     Setting:
-      description: "`streams.undo_window` or `limits.disk_min` (docs/operating/configuration.md)."
+      description: "`streams.undo_window`, `limits.disk_default` or `limits.disk_min` (docs/operating/configuration.md)."
       type: object
       allOf:
         - $ref: "#/components/schemas/Document"

@@ -135,7 +135,7 @@ void measure_node(const ServiceContext& context, const net::Account& account,
   load.set_disk_used_bytes(used);
   load.set_disk_bytes(all);
   const DiskLimit* const limit = context.info.disk_limit;
-  load.set_disk_limit_bytes(limit != nullptr && limit->is_set() ? limit->limit() : all / 5 * 4);
+  load.set_disk_limit_bytes(limit != nullptr && limit->is_limited() ? limit->limit() : all / 5 * 4);
   const GrowthPolicy policy = context.info.growth_policy();
   load.set_replicas_wanted(policy.replicas);
   load.set_groups_fixed(policy.fixed);

@@ -178,7 +178,7 @@ void encode_compaction_totals(const CompactionQueue::Totals& totals, wire::Compa
 }
 
 void encode_disk_limit(const DiskLimit& limit, wire::StatReply& reply) {
-  if (!limit.is_set()) return;
+  if (!limit.is_limited()) return;
   const DiskLimit::Status status = limit.status();
   wire::DiskLimitStatus& out = *reply.mutable_disk_limit();
   out.set_limit_bytes(status.limit);

@@ -309,6 +309,7 @@ Result<std::uint64_t> parse_memory(std::string_view text) {
 Result<DiskAmount> parse_disk_amount(std::string_view text) {
   constexpr std::uint32_t kPercentMax = 95;
   DiskAmount amount;
+  if (text == "off") return amount;
   if (text.ends_with('%')) {
     const auto [rest, error] = std::from_chars(text.begin(), text.end(), amount.percent);
     const bool whole = error == std::errc{} && rest == text.end() - 1;
@@ -323,6 +324,7 @@ Result<DiskAmount> parse_disk_amount(std::string_view text) {
 }
 
 std::string print_disk_amount(const DiskAmount& amount) {
+  if (amount.is_off()) return "off";
   return amount.percent == 0 ? exact_size(amount.bytes) : fmt::format("{}%", amount.percent);
 }
 
@@ -374,6 +376,7 @@ std::vector<Setting> top_level_settings() {
        "address advertised to clients and other nodes (default: listen)"},
       {"zone", text(&Options::zone),
        "rack or data center of this node; replicas are spread across zones"},
+      {"zone_file", text(&Options::zone_file), "file that contains the zone, unless zone is set"},
       {"insecure", yes_or_no(&Options::insecure),
        "allow access without encryption or authentication; for trusted networks only"},
       {"groups", count(&Options::groups, 1, 1024),
@@ -491,8 +494,9 @@ std::vector<Setting> operations_settings() {
        "maximum number of connections per user; all users together get twice as many (1-65536)"},
       {"limits.memory", value_or("auto", &Options::memory_max, parse_memory, exact_size),
        "memory limit of the process (at least 64MiB; auto: based on the machine or container)"},
-      {"limits.disk", value_or("off", &Options::disk_max, parse_disk_amount, print_disk_amount),
-       "disk space above which the oldest logs are deleted (such as 80% or 2TiB, or off)"},
+      {"limits.disk", value_or("auto", &Options::disk_max, parse_disk_amount, print_disk_amount),
+       "disk space above which the oldest logs are deleted (80%, 2TiB or off; auto: the cluster's "
+       "limits.disk_default)"},
       {"limits.query_timeout", value(&Options::query_timeout, parse_query_timeout, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
       {"shutdown.delay", value(&Options::shutdown_delay, parse_shutdown_delay, exact_period),

@@ -34,6 +34,8 @@ inline constexpr std::array<std::string_view, 5> kLogLevels = {"trace", "debug",
 struct DiskAmount {
   std::uint32_t percent = 0;
   std::uint64_t bytes = 0;
+
+  [[nodiscard]] bool is_off() const { return percent == 0 && bytes == 0; }
 };
 
 // The value of each setting. The initializers are the defaults.
@@ -62,6 +64,7 @@ struct Options {
   // The failure domain of this node, such as a rack or data center. If empty, the node is its own
   // failure domain.
   std::string zone;
+  std::string zone_file;
   // The replicas of a node that has been unreachable for this long are rebuilt on other nodes.
   std::chrono::milliseconds replace_after = std::chrono::minutes(10);
   // The speed limit of all snapshots that the node sends, in bytes per second. If unset, there is
@@ -161,7 +164,8 @@ struct Options {
   // Memory limit of the whole process, in bytes. If unset, the limit is derived from the memory of
   // the machine or its container (resource_limits.h).
   std::optional<std::uint64_t> memory_max;
-  // The disk space above which the oldest records are evicted. If unset, there is no limit.
+  // The disk space above which the oldest records are evicted. If unset, the cluster's
+  // limits.disk_default applies.
   std::optional<DiskAmount> disk_max;
   // Time limit of an HTTP query until its reply begins.
   std::chrono::milliseconds query_timeout = std::chrono::minutes(2);

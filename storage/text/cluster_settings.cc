@@ -13,11 +13,18 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum {
 
 namespace {
+
+// A size would not suit nodes with different disks, nor follow a volume that grows.
+Result<void> check_disk_default(std::string_view text) {
+  if (text == "off" || disk_default_of(text)) return {};
+  return fail(Errc::kInvalidArgument, "expected 'off', or a percentage from 1% to 95%");
+}
 
 Result<void> check_disk_min(std::string_view text) {
   if (text != "auto") TRY(parse_size(text));
@@ -31,6 +38,10 @@ Result<void> check_undo_window(std::string_view text) {
 }
 
 constexpr std::array kClusterSettings = {
+    ClusterSetting{.name = kDiskDefaultSetting,
+                   .default_value = "off",
+                   .meaning = "nodes without limits.disk evict logs above this share of their disk",
+                   .check = check_disk_default},
     ClusterSetting{.name = kDiskMinSetting,
                    .default_value = "auto",
                    .meaning = "confirms that a low limits.disk may evict records",
@@ -58,6 +69,13 @@ Result<const ClusterSetting*> find_cluster_setting(std::string_view name) {
               fmt::format("unknown setting; the cluster has {}, and 'logd --help' lists those of "
                           "a node",
                           fmt::join(names, ", ")));
+}
+
+std::optional<std::uint32_t> disk_default_of(std::string_view value) {
+  constexpr std::uint32_t kPercentMax = 95;
+  if (!value.ends_with('%')) return std::nullopt;
+  const auto percent = parse_integer<std::uint32_t>(value.substr(0, value.size() - 1));
+  return percent > 0U && percent <= kPercentMax ? percent : std::nullopt;
 }
 
 std::optional<std::uint64_t> disk_min_of(std::string_view value) {

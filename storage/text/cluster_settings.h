@@ -31,6 +31,10 @@ struct ClusterSetting {
 // The functions below interpret a stored value. They return the default for an empty text, and for
 // one that only a later version understands.
 
+inline constexpr std::string_view kDiskDefaultSetting = "limits.disk_default";
+// The disk limit of the nodes that have none of their own, in percent; nullopt for "off".
+[[nodiscard]] std::optional<std::uint32_t> disk_default_of(std::string_view value);
+
 inline constexpr std::string_view kDiskMinSetting = "limits.disk_min";
 // The lowest limits.disk, in bytes, that the operator has confirmed; nullopt for "auto".
 [[nodiscard]] std::optional<std::uint64_t> disk_min_of(std::string_view value);

@@ -10,6 +10,7 @@ import os
 import pathlib
 import random
 import re
+import secrets
 import select
 import socket
 import socketserver
@@ -183,6 +184,47 @@ class Apply(NodeCase):
         self.changes_nothing("streams: [{name: kept}]")
         self.apply("streams: [{name: kept, retention: 3d}]", *FORCE)
         self.assertEqual(self.days("kept"), [3])
+
+    def test_user_has_exactly_the_keys_of_its_variable(self):
+        old, new = (f"lgn_{secrets.token_urlsafe(32)}" for _ in range(2))
+        address = self.logctl("users", "keys", "add", "ada").strip().partition("@")[2]
+        files = {"users": [{"name": "keyed", "max_shards": 7, "key_env": "KEYS"}]}
+
+        def apply(keys, *flags, content=files, **options):
+            os.environ["KEYS"] = keys
+            output = self.apply(content, *flags, **options)
+            self.assertNotRegex(output, f"{old}|{new}")
+            return output
+
+        def valid():
+            login = self.directory / "keyed.login"
+            login.touch(0o600)
+            return [key for key in (old, new) if login.write_text(f"lignum://keyed:{key}@{address}")
+                    and self.run_logctl("users", "ls", login=login).returncode == 0]
+
+        for weak in "secret", old[:-1], old[:-1] + "=", "lgn_" + "a" * 43, "lgn_" + ("changeme" * 6)[:43], \
+                "lgn_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQ":
+            self.assertIn("generate one with", apply(f"{old} {weak}", status=2))
+        self.assertIn("KEYS is not set", apply("\n", status=2))
+        for member in "key", "key_env":
+            self.assertIn("variable", apply(old, content={"users": [{"name": "keyed", member: old}]}, status=2))
+        self.assertNotIn("keyed", self.logctl("users", "ls"))
+
+        self.assertIn("new_keys: 1", apply(old + "\n"))
+        self.assertEqual(valid(), [old])
+        self.assertIn("user 'keyed' already has this key",
+                      apply(old, content={"users": [{"name": "twin", "key_env": "KEYS"}]}, status=2))
+        apply(f"{new}\n{old}")
+        self.assertEqual(valid(), [old, new])
+        self.assertIn("--yes", apply(new, status=2))
+        self.assertIn("revoked_keys: [1]", apply(new, "--yes"))
+        self.assertEqual(valid(), [new])
+        self.assertIn("no changes", apply("", content={"users": [{"name": "keyed", "max_shards": 7}]}))
+        self.logctl("users", "rm", "keyed", "--yes")
+
+    def test_default_disk_limit_needs_the_flag(self):
+        self.assertIn("evict records", self.changes_nothing(
+            {"settings": [{"name": "limits.disk_default", "value": "80%"}]}, "--yes", status=2))
 
     def test_new_policy_that_keeps_less_needs_the_flag(self):
         self.apply("policies: [{name: 'wide*', retention: 90d}]")

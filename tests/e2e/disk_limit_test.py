@@ -3,8 +3,13 @@
 tests/bench/disk_limit_bench.py tests eviction itself on real file systems.
 """
 
+import ctypes
 import json
+import os
+import shutil
 import subprocess
+import time
+import unittest
 import urllib.request
 
 from node_case import NodeCase, main
@@ -66,11 +71,62 @@ class Permissions(NodeCase):
             self.assertIn("may not manage", refused.stderr)
 
 
+class ClusterDefault(NodeCase):
+    def limit(self):
+        return self.logctl_json("stat")[0].get("disk_limit", {}).get("limit_bytes")
+
+    def test_node_follows_the_setting_without_a_restart(self):
+        self.assertIsNone(self.limit())
+        for value in "80", "80MB", "0%", "96%":
+            self.assertIn("from 1% to 95%", self.run_logctl("settings", "set", "limits.disk_default", value).stderr)
+        self.logctl("settings", "set", "limits.disk_default", "50%")
+        self.wait_until(self.limit, "the node has a limit")
+        disk = shutil.disk_usage(self.directory)
+        self.assertAlmostEqual(self.limit() / (disk.used + disk.free), 0.5, delta=0.05)
+        self.logctl("settings", "reset", "limits.disk_default")
+        self.wait_until(lambda: self.limit() is None, "the node has no limit")
+
+
+class SmallDisk(NodeCase):
+    groups = 1
+
+    @classmethod
+    def start_node(cls, directory, flags=()):
+        new_mount_namespace = 0x20000
+        if ctypes.CDLL(None).unshare(new_mount_namespace) != 0 or subprocess.call(
+                f"mount --make-rprivate / && mount -t tmpfs -o size=1500m small {directory}", shell=True) != 0:
+            raise unittest.SkipTest("cannot mount a tmpfs")
+        cls.addClassCleanup(subprocess.call, ["umount", "--lazy", directory])
+        return super().start_node(directory, flags)
+
+    def test_appends_are_not_paced_once_the_limit_is_off(self):
+        for value in "2%", "off":
+            self.logctl("settings", "set", "limits.disk_default", value)
+            self.wait_until(lambda: ("disk_limit" in self.logctl_json("stat")[0]) == (value != "off"), "the change")
+            # The groups report once a second, which sets the credit for appends.
+            time.sleep(2)
+        for _ in range(15):
+            self.logctl("append", "app", "--create", "--deadline", "20s",
+                        stdin="".join(os.urandom(5000).hex() + "\n" for _ in range(2000)))
+
+
+class OwnOff(NodeCase):
+    flags = "--limits-disk", "off"
+
+    def test_node_ignores_the_default_of_the_cluster(self):
+        self.logctl("settings", "set", "limits.disk_default", "50%")
+        # The node applies the setting once a second.
+        time.sleep(3)
+        self.assertNotIn("disk_limit", self.logctl_json("stat")[0])
+
+
 class Limit(NodeCase):
     groups = 1
     flags = ("--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")
 
     def test_node_warns_until_eviction_is_allowed(self):
+        # The node's own limit takes precedence.
+        self.logctl("settings", "set", "limits.disk_default", "90%")
         self.logctl("streams", "create", "orders")
         self.logctl("append", "orders", stdin=("x" * 9999 + "\n") * 2400)
         log = self.directory / "log"
