@@ -16,6 +16,7 @@ lignum_library(lignum_cli FRONT_END
     config/global_flags.cc
     program.cc
     agent/agent.cc
+    agent/agent_monitor.cc
     agent/agent_rules.cc
     agent/delivery.cc
     agent/file_discovery.cc
@@ -29,6 +30,8 @@ lignum_library(lignum_cli FRONT_END
     agent/journal_follower.cc
     agent/log_file.cc
     agent/namespace_supervisor.cc
+    agent/pod_catalog.cc
+    agent/pod_summary.cc
     agent/rotation_rules.cc
     agent/sent_record_recovery.cc
     agent/kubernetes_namespace.cc
@@ -44,6 +47,8 @@ lignum_library(lignum_cli FRONT_END
     config/cluster_access.cc
     config/contexts.cc
     config/device_login.cc
+    config/http_call.cc
+    config/kubernetes_api.cc
     config/text_file.cc
     input/input_file.cc
     input/loki_rules.cc
@@ -57,7 +62,7 @@ lignum_library(lignum_cli FRONT_END
     output/terminal.cc
   PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
-  PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
+  PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_probes lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus ZLIB::ZLIB)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${LIGNUM_VERSION}")
 

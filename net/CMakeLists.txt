@@ -76,6 +76,10 @@ lignum_library(lignum_rpc
   PUBLIC lignum_wire Boost::headers Threads::Threads
   PRIVATE fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
 
+lignum_library(lignum_probes FRONT_END
+  SOURCES rpc/probe_server.cc
+  PUBLIC lignum_base PRIVATE lignum_files lignum_text Boost::headers fmt::fmt Threads::Threads)
+
 # The client library (net/client/client.h); installed as lignum::client.
 lignum_library(lignum_client
   SOURCES

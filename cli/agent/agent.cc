@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/agent/agent_monitor.h"
 #include "cli/agent/agent_rules.h"
 #include "cli/agent/delivery.h"
 #include "cli/agent/follow_options.h"
@@ -131,6 +132,10 @@ class Agent {
   void store_if_due(Clock::time_point now);
   // Reports the start and the end of an outage.
   void monitor_outage(Clock::time_point now);
+  // Updates the monitor once a second, and reports files that keep waiting for their pods.
+  void report(Clock::time_point now);
+  // Returns a function that prints and counts a problem of a file.
+  [[nodiscard]] FileSet::Notify problem_printer();
   // Prints a message. A supervised agent prefixes it with its stream.
   void tell(std::string_view text);
   void tell_waiting(std::string_view reason);
@@ -174,7 +179,11 @@ class Agent {
   Clock::time_point stored_at_;
   bool store_failed_ = false;
 
-  bool waiting_ = false;
+  // Why records cannot be appended; empty if they can.
+  std::string waiting_;
+  Clock::time_point reported_at_;
+  // The number of consecutive reports with files whose pod is unknown.
+  std::uint64_t waiting_reports_ = 0;
   std::uint64_t last_acknowledged_ = 0;
   // The last acknowledgement, or the last time at which none was expected.
   Clock::time_point quiet_since_;
@@ -232,7 +241,21 @@ bool has_changed(Client& client, const std::string& name, const std::string& clu
   const StreamDescription::Shard& shard = stream->shards[anchor->location.shard];
   // The responding node may be lagging, so a short shard proves nothing yet.
   if (shard.unavailable || shard.next > Offset(anchor->location.offset)) return false;
-  return check_anchor(client, *stream, cluster, *anchor) == AnchorStatus::kLost;
+  return check_anchor({.client = client, .names = {}}, *stream, cluster, *anchor) ==
+         AnchorStatus::kLost;
+}
+
+std::string unknown_pods_text(const std::vector<std::string>& paths) {
+  return fmt::format(
+      "{} is not read until the Kubernetes API lists its pod, which may be excluded{}",
+      paths.front(), paths.size() > 1 ? fmt::format("; {} more files wait", paths.size() - 1) : "");
+}
+
+OwnRecords own_records(Client& client, const FollowState& state) {
+  OwnRecords own{.client = client, .names = {}};
+  for (const TrackedFile& tracked : state.files) own.names.push_back(tracked.name);
+  for (const TrackedJournal& tracked : state.journals) own.names.push_back(tracked.name);
+  return own;
 }
 
 // True if the stream is missing, the user may not use it, or a limit prevents its creation.
@@ -276,9 +299,9 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
               .input = options_.input,
               .rule = options.rule,
               .open_max = share != nullptr ? share->open_max : raise_descriptor_limit(options),
-              .list_files = share != nullptr ? share->list_files : nullptr},
-             state, wall_ns(),
-             [&terminal = session.terminal](const std::string& text) { terminal.status(text); }),
+              .list_files = share != nullptr ? share->list_files : nullptr,
+              .describe = options.describe},
+             state, wall_ns(), problem_printer()),
       buffer_(kAgentReadBytes, '\0'),
       quiet_since_(Clock::now()) {
   if (state.anchor) anchors_.push_back(*state.anchor);
@@ -289,7 +312,7 @@ Agent::Agent(Session& session, const FollowOptions& options, const StateFile& fi
   journal_.emplace(
       *options_.journal,
       JournalFollower::Start{.tracked_files = state.journals, .from_end = options.from_end},
-      [&terminal = session.terminal](const std::string& text) { terminal.status(text); });
+      problem_printer());
 }
 
 // Closing the client stops callbacks that would access this object.
@@ -297,12 +320,14 @@ Agent::~Agent() {
   if (probe_.valid()) probe_.wait();
   rules_.wait();
   client_->close();
+  options_.monitor->remove({options_.name, options_.stream});
 }
 
 Outcome Agent::run() {
   Clock::time_point look_at;
   while (!stops()) {
     const auto now = Clock::now();
+    report(now);
     if (now >= look_at) {
       look();
       // A scan of thousands of files is slow, so scans are limited to 10% of the time.
@@ -390,7 +415,7 @@ void Agent::back_off(const Error& error) {
   if (is_stream_refusal(error) && !refused_since_) {
     refused_since_ = now;
     // A refusal is reported even if it follows an outage.
-    waiting_ = false;
+    waiting_.clear();
   }
   tell_waiting(error.message());
 }
@@ -515,9 +540,8 @@ void Agent::rewind(const FollowState& state) {
     positions[tracked.name] = {.position = tracked.position, .ends = tracked.ends};
   files_.rewind(positions);
   if (!options_.journal) return;
-  journal_.emplace(
-      *options_.journal, JournalFollower::Start{.tracked_files = state.journals},
-      [&terminal = session_.terminal](const std::string& text) { terminal.status(text); });
+  journal_.emplace(*options_.journal, JournalFollower::Start{.tracked_files = state.journals},
+                   problem_printer());
   files_changed_ = journal_->look(wall_ns()) || files_changed_;
 }
 
@@ -525,7 +549,7 @@ Result<void> Agent::check_anchors() {
   TRY_ASSIGN(client, connect_reader());
   TRY_ASSIGN(stream, client->describe_stream(options_.stream));
   for (const Anchor& anchor : std::vector(anchors_)) {
-    TRY_ASSIGN(fate, check_anchor(*client, stream, cluster_, anchor));
+    TRY_ASSIGN(fate, check_anchor({.client = *client, .names = {}}, stream, cluster_, anchor));
     if (fate == AnchorStatus::kLost) return resend_lost(*client, stream, anchor);
     if (fate == AnchorStatus::kPresent) continue;
     session_.terminal.status(fmt::format(
@@ -550,7 +574,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
   for (const TrackedJournal& tracked : state.journals) {
     if (tracked.position > tracked.start) names.insert(tracked.name);
   }
-  auto found = find_survivors(client, stream, lost, std::move(names));
+  auto found = find_survivors(own_records(client, state), stream, lost, std::move(names));
   const bool denied = !found && found.error().code() == Errc::kPermissionDenied;
   if (!denied) TRY(found);
   const SurvivingRecords kept = std::move(found).value_or(SurvivingRecords());
@@ -582,7 +606,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
       "again{}",
       options_.stream, denied ? "may have" : "has", bytes,
       journal_ ? fmt::format(" and {} entries of the journal", entries) : "",
-      denied ? ". This user may not read the stream, so the lines that it has kept are repeated"
+      denied ? ". This user may not search the stream, so the lines that it has kept are repeated"
              : ""));
   tell(kErasedLinesWarning);
   return {};
@@ -590,7 +614,7 @@ Result<void> Agent::resend_lost(Client& client, const StreamDescription& stream,
 
 Result<void> Agent::skip_sent_records() {
   TRY_ASSIGN(client, connect_reader());
-  auto found = find_sent_records(*client, options_.stream, unconfirmed_);
+  auto found = find_sent_records(own_records(*client, snapshot()), options_.stream, unconfirmed_);
   if (!found && found.error().code() == Errc::kPermissionDenied) {
     tell(fmt::format("the last records before the interruption may be repeated: {}",
                      found.error().message()));
@@ -614,17 +638,19 @@ Result<void> Agent::find_lost_positions() {
     if (field.name == "host") agent.host = field.value;
   }
   TRY_ASSIGN(client, connect_reader());
-  TRY_ASSIGN(last, find_last_positions(*client, agent));
+  auto found = find_last_positions(*client, agent);
+  // The names of the files are lost too, so this search needs the permission to read.
+  if (!found && found.error().code() == Errc::kPermissionDenied) found = LastPositions();
+  TRY_ASSIGN(last, std::move(found));
   for (const TrackedFile& tracked : last.files) agent.paths.erase(tracked.path);
   files_.recall(std::move(last.files));
   files_.skip_sent(last.sent);
   if (journal_) journal_->recall(last.sent);
   positions_lost_ = false;
-  tell(agent.paths.empty()
-           ? "the positions were found in the log"
-           : fmt::format("{} of the files have no recent record in the log, and are "
-                         "read from their beginning",
-                         agent.paths.size()));
+  tell(agent.paths.empty() ? "the positions were found in the log"
+                           : fmt::format("{} of the files have no recent record in the log that "
+                                         "this user may read, and are read from their beginning",
+                                         agent.paths.size()));
   tell(kErasedLinesWarning);
   return {};
 }
@@ -691,7 +717,9 @@ Outcome Agent::finish() {
   }
   session_.terminal.status(
       fmt::format("{} appended to {}", counted_records(state.acknowledged), options_.stream));
-  return options_.once && files_.has_unread() ? ExitCode::kLocal : ExitCode::kOk;
+  const bool waits = !files_.waiting_paths().empty();
+  if (waits) tell(unknown_pods_text(files_.waiting_paths()));
+  return options_.once && (files_.has_unread() || waits) ? ExitCode::kLocal : ExitCode::kOk;
 }
 
 FollowState Agent::snapshot() {
@@ -721,7 +749,7 @@ void Agent::store() {
   stored_at_ = Clock::now();
   const auto done = state_file_.store(stored);
   if (!done && !store_failed_) {
-    session_.terminal.status(
+    problem_printer()(
         fmt::format("cannot store the positions: {}; records may be repeated after a restart",
                     done.error().message()));
   }
@@ -756,7 +784,7 @@ void Agent::monitor_outage(Clock::time_point now) {
     quiet_since_ = now;
     return;
   }
-  if (waiting_ || now - quiet_since_ < kOutageNoticeDelay) return;
+  if (!waiting_.empty() || now - quiet_since_ < kOutageNoticeDelay) return;
   if (const auto append_error = client_->append_error()) tell_waiting(append_error->message());
 }
 
@@ -766,13 +794,38 @@ void Agent::tell(std::string_view text) {
 }
 
 void Agent::tell_waiting(std::string_view reason) {
-  if (!std::exchange(waiting_, true)) {
-    tell(fmt::format("follow is waiting and keeps the files open: {}", reason));
-  }
+  if (!std::exchange(waiting_, reason).empty()) return;
+  options_.monitor->count_error();
+  tell(fmt::format("follow is waiting and keeps the files open: {}", reason));
 }
 
 void Agent::tell_resumed() {
-  if (std::exchange(waiting_, false)) tell("appending resumed");
+  if (!std::exchange(waiting_, "").empty()) tell("appending resumed");
+}
+
+void Agent::report(Clock::time_point now) {
+  // The file of a new pod can appear a moment before its event.
+  constexpr std::uint64_t kReportsBeforeNotice = 5;
+  if (now - reported_at_ < kStoreEvery) return;
+  reported_at_ = now;
+  const Delivery::Positions positions = delivery_.positions();
+  const std::vector<std::string>& paths = files_.waiting_paths();
+  std::string problem = log_is_open_ || !waiting_.empty() ? waiting_ : "connecting";
+  if (problem.empty() && !rules_.status()) problem = rules_.status().error().message();
+  options_.monitor->report({options_.name, options_.stream},
+                           {.problem = std::move(problem),
+                            .records = delivery_.state().acknowledged,
+                            .lag_bytes = files_.lag_bytes(position_in(positions)),
+                            .waiting_files = paths.size()});
+  waiting_reports_ = paths.empty() ? 0 : waiting_reports_ + 1;
+  if (waiting_reports_ == kReportsBeforeNotice) tell(unknown_pods_text(paths));
+}
+
+FileSet::Notify Agent::problem_printer() {
+  return [&terminal = session_.terminal, monitor = options_.monitor](const std::string& text) {
+    monitor->count_error();
+    terminal.status(text);
+  };
 }
 
 Result<FollowState> load_agent_state(const StateFile& file, const FollowOptions& options) {

@@ -4,10 +4,13 @@
 // to a stream. The command line parser fills them in, and run_follow() uses them.
 
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "cli/agent/agent_monitor.h"
+#include "cli/agent/followed_file.h"
 #include "cli/input/multiline.h"
 #include "net/ingest/record_parser.h"
 
@@ -60,6 +63,12 @@ struct FollowOptions {
   std::string name;
   // The number of inputs among which the descriptors of the process are divided.
   std::size_t input_count = 1;
+  // The Kubernetes node whose pods write the files. Empty: records get no metadata of pods.
+  std::string kubernetes_node;
+  // Set by run_input() if there is such a node.
+  DescribeSource describe;
+  // Shared by all inputs of the process. Never null.
+  std::shared_ptr<AgentMonitor> monitor = std::make_shared<AgentMonitor>();
 };
 
 }  // namespace lignum::cli

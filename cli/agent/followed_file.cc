@@ -441,15 +441,17 @@ std::optional<std::uint32_t> FollowedFile::tail_before(std::uint64_t position) c
   return file_.holds(tracked_.trace) ? tail : std::nullopt;
 }
 
-void FollowedFile::add_record(const ingest::Item& item, const FilePosition& next,
+void FollowedFile::add_record(ingest::Item item, const FilePosition& next,
                               std::deque<FollowedRecord>& records) {
   // The builder must see the end of a long line, or it would continue that line with the next one.
   if (source_->input.format == ingest::InputFormat::kJson && is_blank(item.text) &&
       !source_->builder.in_fragments())
     return;
+  if (info) item.source_fields = info->fields;
   auto taken = source_->builder.take(item);
   // Only strict mode rejects input.
   CHECK(taken.has_value());
+  if (info && info->is_excluded) *taken = {};
   has_non_utf8_text_ = has_non_utf8_text_ || taken->invalid_utf8;
   std::size_t left = taken->records.size();
   if (left == 0) push_record({.is_dropped = true}, next, records);

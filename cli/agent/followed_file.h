@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -126,6 +127,16 @@ struct FilePosition {
                                                       const FilePosition& position,
                                                       std::string_view key);
 
+// What is known about the container that writes a file.
+struct SourceInfo {
+  // Its lines are read and dropped.
+  bool is_excluded = false;
+  // Added to each record.
+  std::vector<Field> fields{};
+};
+// Returns the information for a path, or null if the path must not be read yet. Thread-safe.
+using DescribeSource = std::function<std::shared_ptr<const SourceInfo>(const std::string& path)>;
+
 // A record that is to be appended.
 struct FollowedRecord {
   Record record;
@@ -238,6 +249,8 @@ class FollowedFile {
   // True if one of the agent's glob patterns still matches the file. Otherwise the file was renamed
   // or deleted, and will soon stop growing.
   bool is_listed = true;
+  // Applies to the following records. May be null.
+  std::shared_ptr<const SourceInfo> info;
 
  private:
   // The state that turns bytes into records. It belongs to the source, which is the sequence of
@@ -287,8 +300,7 @@ class FollowedFile {
   // Gives `record` its position in each file. `next` is where the source continues after it.
   void push_record(FollowedRecord record, const FilePosition& next,
                    std::deque<FollowedRecord>& records);
-  void add_record(const ingest::Item& item, const FilePosition& next,
-                  std::deque<FollowedRecord>& records);
+  void add_record(ingest::Item item, const FilePosition& next, std::deque<FollowedRecord>& records);
 
   const std::uint32_t number_;
   TrackedFile tracked_;

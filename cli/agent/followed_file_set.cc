@@ -168,11 +168,12 @@ FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
                                 std::deque<FollowedRecord>& records, const Send& send) {
   Progress progress;
   bool has_capacity = send();
+  waiting_paths_.clear();
   auto next = paths_.lower_bound(first_read_);
   for (std::size_t left = paths_.size(); left > 0; --left) {
     if (next == paths_.end()) next = paths_.begin();
-    const Progress one =
-        read_path(next->second, has_capacity ? buffer : std::span<char>(), now, records);
+    const bool reads = describe(next->first, next->second) && has_capacity;
+    const Progress one = read_path(next->second, reads ? buffer : std::span<char>(), now, records);
     progress.busy = progress.busy || one.busy;
     progress.added = progress.added || one.added;
     ++next;
@@ -183,6 +184,25 @@ FileSet::Progress FileSet::read(std::span<char> buffer, Clock::time_point now,
   }
   progress.busy = progress.busy && has_capacity;
   return progress;
+}
+
+bool FileSet::describe(const std::string& path, PathFiles& at) {
+  if (!options_.describe || at.files.empty()) return true;
+  const auto info = options_.describe(path);
+  for (const auto& file : at.files) file->info = info;
+  if (!info) waiting_paths_.push_back(path);
+  return info != nullptr;
+}
+
+std::uint64_t FileSet::lag_bytes(const PositionOf& position_of) const {
+  std::uint64_t bytes = 0;
+  for (const auto& [id, file] : open_) {
+    const std::uint64_t sent =
+        std::max(position_of(file->number()).value_or(0), file->tracked().position);
+    if (file->content() == FileContent::kText)
+      bytes += std::max(file->tracked().trace.end, sent) - sent;
+  }
+  return bytes;
 }
 
 bool FileSet::note_beginning(PathFiles& at, std::size_t index, const Sighting& last) {

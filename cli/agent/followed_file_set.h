@@ -67,6 +67,8 @@ class FileSet {
     std::size_t open_max = std::numeric_limits<std::size_t>::max();
     // If set, it returns the paths to read, and `patterns` and `excluded` are ignored.
     std::function<std::vector<std::string>()> list_files{};
+    // If set, the files of a path are kept open, but not read, until it knows the path.
+    DescribeSource describe{};
   };
   // Receives a message for each path that is missing or unreadable.
   using Notify = std::function<void(const std::string&)>;
@@ -108,6 +110,10 @@ class FileSet {
   [[nodiscard]] bool has_unread() const { return has_unread_; }
   // Returns true if the last scan found any path.
   [[nodiscard]] bool has_matches() const { return has_matches_; }
+  // The paths that the last read() has skipped because of Options::describe.
+  [[nodiscard]] const std::vector<std::string>& waiting_paths() const { return waiting_paths_; }
+  // Returns the bytes of the open text files that are not acknowledged yet.
+  [[nodiscard]] std::uint64_t lag_bytes(const PositionOf& position_of) const;
   [[nodiscard]] bool has_open_files() const { return !open_.empty(); }
   // Returns true if some files are waiting for a descriptor.
   [[nodiscard]] bool is_short_of_descriptors() const { return crowded_; }
@@ -169,6 +175,8 @@ class FileSet {
   [[nodiscard]] Progress read_path(PathFiles& at, std::span<char> buffer,
                                    FollowedFile::Clock::time_point now,
                                    std::deque<FollowedRecord>& records);
+  // Updates FollowedFile::info. Returns false if the path must not be read yet.
+  [[nodiscard]] bool describe(const std::string& path, PathFiles& at);
   // `newer` is the number of files that were at the same path after `file`.
   [[nodiscard]] bool is_closable(const FollowedFile& file, std::size_t newer,
                                  FollowedFile::Clock::time_point now,
@@ -301,6 +309,7 @@ class FileSet {
   std::string first_read_;
   // The messages that were already reported.
   std::set<std::string> told_;
+  std::vector<std::string> waiting_paths_;
   bool has_unread_ = false;
   bool has_matches_ = false;
 };

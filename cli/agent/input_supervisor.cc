@@ -4,12 +4,17 @@
 
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <future>
+#include <memory>
+#include <utility>
 #include <vector>
 
 #include "cli/agent/agent.h"
 #include "cli/agent/follow_options.h"
+#include "cli/agent/follow_state.h"
 #include "cli/agent/namespace_supervisor.h"
+#include "cli/agent/pod_catalog.h"
 #include "cli/config/global_flags.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -42,9 +47,12 @@ ExitCode run_with_restarts(const GlobalOptions& global, const FollowOptions& inp
     if (outcome) return *outcome;
     const Error& error = outcome.error();
     terminal.error(fmt::format("input '{}': {}", input.name, error.message()));
+    input.monitor->count_error();
+    input.monitor->report({input.name, input.stream}, {.problem = error.message()});
     if (input.once || stop || error.code() == Errc::kUnauthenticated)
       return exit_code(error.code());
     sleep_unless_stopped(stop, kInputRestartDelay);
+    input.monitor->remove({input.name, input.stream});
   }
   return ExitCode::kOk;
 }
@@ -52,8 +60,17 @@ ExitCode run_with_restarts(const GlobalOptions& global, const FollowOptions& inp
 }  // namespace
 
 Outcome run_input(Session& session, const FollowOptions& input) {
-  return is_stream_template(input.stream) ? run_follow_by_namespace(session, input)
-                                          : run_follow(session, input);
+  FollowOptions options = input;
+  if (!input.kubernetes_node.empty()) {
+    TRY_ASSIGN(path, state_path_of(input));
+    // This creates the directory, and fails if another agent uses it.
+    TRY(StateFile::open(path));
+    TRY_ASSIGN(pods, PodCatalog::start(input, path + ".pods", session.global.quiet));
+    options.describe =
+        std::bind_front(&PodCatalog::describe, std::shared_ptr<PodCatalog>(std::move(pods)));
+  }
+  return is_stream_template(input.stream) ? run_follow_by_namespace(session, options)
+                                          : run_follow(session, options);
 }
 
 ExitCode supervise_inputs(const GlobalOptions& global, const std::vector<FollowOptions>& inputs,

@@ -245,8 +245,10 @@ bool NamespaceSupervisor::collect(const std::string& name, Worker& worker) {
   const ExitCode code = outcome ? *outcome : exit_code(outcome.error().code());
   if (code == ExitCode::kOk) return true;
   if (!outcome) {
-    session_.terminal.error(fmt::format("{}: {}", stream_of_namespace(follow_.stream, name),
-                                        outcome.error().message()));
+    const std::string stream = stream_of_namespace(follow_.stream, name);
+    session_.terminal.error(fmt::format("{}: {}", stream, outcome.error().message()));
+    follow_.monitor->count_error();
+    follow_.monitor->report({follow_.name, stream}, {.problem = outcome.error().message()});
     // All agents use the same credentials, and only a new process reads them again.
     if (outcome.error().code() == Errc::kUnauthenticated) stopping_ = true;
   }

@@ -36,6 +36,14 @@ using Positions = std::unordered_map<std::string, FilePosition>;
 
 constexpr Offset kNoOffset(std::uint64_t{1} << 62U);
 
+TailOptions own_tail(const OwnRecords& own, TailOptions options) {
+  if (own.names.size() > kOwnNamesMax) return options;
+  options.position_names = own.names;
+  // An agent without files still checks its anchor, and no names would mean an ordinary read.
+  options.position_names.emplace_back();
+  return options;
+}
+
 Result<void> await_accepted(Client& client, std::string_view stream, ShardNumber shard) {
   const auto refused = client.append_expecting(stream, shard, kNoOffset, {Record{}});
   if (refused || refused.error().code() == Errc::kOffsetMismatch) return {};
@@ -65,14 +73,14 @@ bool is_other_log(const Error& error) {
   return error.code() == Errc::kOffsetOutOfRange || error.code() == Errc::kOtherHistory;
 }
 
-Result<void> read_shard(Client& client, std::string_view stream, const ShardOffset& from,
+Result<void> read_shard(const OwnRecords& own, std::string_view stream, const ShardOffset& from,
                         const StreamDescription::Shard& shard, SentRecords& sent) {
   constexpr std::chrono::milliseconds kWait{100};
-  auto tail =
-      client.tail({.streams = {std::string(stream)},
-                   .shard = ShardNumber(from.shard),
-                   .start = {.kind = TailStart::Kind::kOffset, .offset = Offset(from.offset)},
-                   .skip_gaps = true});
+  auto tail = own.client.tail(
+      own_tail(own, {.streams = {std::string(stream)},
+                     .shard = ShardNumber(from.shard),
+                     .start = {.kind = TailStart::Kind::kOffset, .offset = Offset(from.offset)},
+                     .skip_gaps = true}));
   if (!tail && is_other_log(tail.error())) return {};
   if (!tail) return std::unexpected(std::move(tail).error());
   for (Offset next = std::max(Offset(from.offset), shard.start);;) {
@@ -125,30 +133,32 @@ std::string cluster_bytes(std::string_view hex) {
 
 // Like has_record(), for an offset that a read has skipped. An erased record keeps its append time,
 // so a lookup by time tells it from a lost one. The agent must not send an erased line again.
-Result<bool> was_erased(Client& client, const std::string& stream, const Anchor& anchor) {
-  TRY_ASSIGN(later, client.tail({.streams = {stream},
-                                 .shard = ShardNumber(anchor.location.shard),
-                                 .start = {.kind = TailStart::Kind::kTime,
-                                           .time = anchor.append_time + Duration(1)}}));
+Result<bool> was_erased(const OwnRecords& own, const std::string& stream, const Anchor& anchor) {
+  TRY_ASSIGN(later,
+             own.client.tail(own_tail(own, {.streams = {stream},
+                                            .shard = ShardNumber(anchor.location.shard),
+                                            .start = {.kind = TailStart::Kind::kTime,
+                                                      .time = anchor.append_time + Duration(1)}})));
   TRY_ASSIGN(positions, net::parse_cursor(later->cursor()));
   return !positions.empty() && positions.begin()->second.offset > Offset(anchor.location.offset);
 }
 
 // True unless the offset of the anchor is missing, or holds a later record.
-Result<bool> has_record(Client& client, const std::string& stream, const Anchor& anchor) {
+Result<bool> has_record(const OwnRecords& own, const std::string& stream, const Anchor& anchor) {
   constexpr std::chrono::milliseconds kWait{100};
-  TRY_ASSIGN(tail, client.tail({.streams = {stream},
-                                .shard = ShardNumber(anchor.location.shard),
-                                .start = {.kind = TailStart::Kind::kOffset,
-                                          .offset = Offset(anchor.location.offset)},
-                                .skip_gaps = true}));
+  TRY_ASSIGN(tail,
+             own.client.tail(own_tail(own, {.streams = {stream},
+                                            .shard = ShardNumber(anchor.location.shard),
+                                            .start = {.kind = TailStart::Kind::kOffset,
+                                                      .offset = Offset(anchor.location.offset)},
+                                            .skip_gaps = true})));
   for (;;) {
     TRY_ASSIGN(item, tail->next(kWait));
     const auto* const record = std::get_if<ReadRecord>(&item);
     if (record != nullptr && record->append_time <= anchor.append_time) return true;
     if (const auto* gap = std::get_if<Gap>(&item)) return gap->reason == Errc::kTrimmed;
     if (record != nullptr || std::holds_alternative<Tail::End>(item))
-      return was_erased(client, stream, anchor);
+      return was_erased(own, stream, anchor);
   }
 }
 
@@ -158,14 +168,14 @@ Result<void> check_writable(Client& client, std::string_view stream) {
   return await_accepted(client, stream, ShardNumber(0));
 }
 
-Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
+Result<AnchorStatus> check_anchor(const OwnRecords& own, const StreamDescription& stream,
                                   const std::string& cluster, const Anchor& anchor) {
   if (stream.id != StreamId(anchor.stream) || anchor.location.shard >= stream.shards.size()) {
     // The backup may be older than the stream.
     const bool restored = net::replaces(cluster_bytes(cluster), cluster_bytes(anchor.cluster));
     return restored ? AnchorStatus::kLost : AnchorStatus::kOtherStream;
   }
-  const auto present = has_record(client, stream.name, anchor);
+  const auto present = has_record(own, stream.name, anchor);
   if (present) return *present ? AnchorStatus::kPresent : AnchorStatus::kLost;
   if (is_other_log(present.error())) return AnchorStatus::kLost;
   if (present.error().code() != Errc::kPermissionDenied) return std::unexpected(present.error());
@@ -183,13 +193,14 @@ std::uint64_t SurvivingRecords::resume_at(const std::string& name, const Progres
   return sent_long_ago ? file.position : std::min(file.position, file.start);
 }
 
-Result<SurvivingRecords> find_survivors(Client& client, const StreamDescription& stream,
+Result<SurvivingRecords> find_survivors(const OwnRecords& own, const StreamDescription& stream,
                                         const Anchor& lost, std::set<std::string> names) {
   constexpr std::chrono::milliseconds kWait{100};
-  ReverseTail tail(
-      client,
-      {.streams = {stream.name}, .until = lost.append_time + Duration(1), .skip_gaps = true}, {},
-      stream.created);
+  ReverseTail tail(own.client,
+                   own_tail(own, {.streams = {stream.name},
+                                  .until = lost.append_time + Duration(1),
+                                  .skip_gaps = true}),
+                   {}, stream.created);
   SurvivingRecords found;
   WallTime oldest;
   std::size_t searched = 0;
@@ -252,9 +263,9 @@ Result<LastPositions> find_last_positions(Client& client, LostAgent agent) {
   return last;
 }
 
-Result<SentRecords> find_sent_records(Client& client, std::string_view stream,
+Result<SentRecords> find_sent_records(const OwnRecords& own, std::string_view stream,
                                       const std::vector<ShardOffset>& locations) {
-  TRY_ASSIGN(description, client.describe_stream(stream));
+  TRY_ASSIGN(description, own.client.describe_stream(stream));
   SentRecords sent;
   std::vector<ShardOffset> all = locations;
   if (all.size() > 1) {
@@ -268,8 +279,8 @@ Result<SentRecords> find_sent_records(Client& client, std::string_view stream,
     const auto found = std::ranges::find(description.shards, ShardNumber(location.shard),
                                          &StreamDescription::Shard::number);
     if (found == description.shards.end()) continue;
-    TRY(await_accepted(client, stream, ShardNumber(location.shard)));
-    TRY(read_shard(client, stream, location, *found, sent));
+    TRY(await_accepted(own.client, stream, ShardNumber(location.shard)));
+    TRY(read_shard(own, stream, location, *found, sent));
   }
   return sent;
 }

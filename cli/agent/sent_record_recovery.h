@@ -25,6 +25,16 @@
 
 namespace lignum::cli {
 
+// A client, and the agent's files. The functions that take it need only the permission to write,
+// unless a node runs version 1.0 or there are more than kOwnNamesMax files.
+struct OwnRecords {
+  Client& client;
+  // The TrackedFile::name of each file and journal.
+  std::vector<std::string> names;
+};
+// That many names fit into a request.
+inline constexpr std::size_t kOwnNamesMax = 10'000;
+
 // The result of find_sent_records().
 struct SentRecords {
   std::unordered_map<std::string, FilePosition> positions;
@@ -38,15 +48,15 @@ struct SentRecords {
 //
 // To wait for appends that are still in flight, it first sends each shard a conditional append with
 // an impossible offset. The leader refuses that append only after everything it accepted earlier is
-// readable (invariant A3), so only a request that reaches the leader later can be missed. `client`
-// must not have ClientOptions::stop_at_failure, because these appends fail.
+// readable (invariant A3), so only a request that reaches the leader later can be missed. The
+// client must not have ClientOptions::stop_at_failure, because these appends fail.
 //
 // A location that the stream does not have is skipped, because the stream was recreated and holds
 // nothing from that run.
 //
 // Several locations mean that the run did not know its shard yet. It may have written to a shard
 // that was added meanwhile, so all shards with higher numbers are then read from their start.
-[[nodiscard]] Result<SentRecords> find_sent_records(Client& client, std::string_view stream,
+[[nodiscard]] Result<SentRecords> find_sent_records(const OwnRecords& own, std::string_view stream,
                                                     const std::vector<ShardOffset>& locations);
 
 // Returns an error, such as kPermissionDenied, if the stream would refuse the user's appends.
@@ -85,9 +95,10 @@ enum class AnchorStatus : std::uint8_t {
   kOtherStream,  // the stream was deleted and created again, or belongs to an unrelated cluster
 };
 // Checks whether the log still has the anchor's record. `cluster` is the ID of the cluster that
-// `client` is connected to. For a user that may not read the stream, kLost also means that a
-// restore may have lost the record.
-[[nodiscard]] Result<AnchorStatus> check_anchor(Client& client, const StreamDescription& stream,
+// the client is connected to. If the nodes refuse the read, kLost also means that a restore may
+// have lost the record.
+[[nodiscard]] Result<AnchorStatus> check_anchor(const OwnRecords& own,
+                                                const StreamDescription& stream,
                                                 const std::string& cluster, const Anchor& anchor);
 
 // The records of an agent that remain in a log that has lost its anchor.
@@ -113,7 +124,7 @@ struct SurvivingRecords {
 };
 // Reads backwards from the append time of the `lost` anchor until it has found the last record of
 // each of `names` (TrackedFile::name), or has read kSearchedMax records.
-[[nodiscard]] Result<SurvivingRecords> find_survivors(Client& client,
+[[nodiscard]] Result<SurvivingRecords> find_survivors(const OwnRecords& own,
                                                       const StreamDescription& stream,
                                                       const Anchor& lost,
                                                       std::set<std::string> names);

@@ -37,6 +37,7 @@ namespace lignum::cli {
   X(make_backup_command)       \
   X(make_bench_command)        \
   X(make_nodes_command)        \
+  X(make_kubernetes_command)   \
   X(make_completion_command)
 
 #define LOGCTL_DECLARE_FACTORY(factory) [[nodiscard]] std::unique_ptr<Command> factory();

@@ -9,6 +9,7 @@
 #include <array>
 #include <cstddef>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +19,7 @@
 #include <vector>
 
 #include "cli/agent/agent.h"
+#include "cli/agent/agent_monitor.h"
 #include "cli/agent/follow_options.h"
 #include "cli/agent/input_supervisor.h"
 #include "cli/agent/kubernetes_namespace.h"
@@ -32,6 +34,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/ingest/record_parser.h"
+#include "net/rpc/probe_server.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/text/spelling.h"
@@ -59,7 +62,8 @@ rename or by copy and truncate. Records get the fields host, file and file_posit
 trace is joined with the preceding line; see --multiline. The log formats of containerd, CRI-O
 and Docker are unwrapped to the original output.
 {namespace} in the stream name is replaced with each file's Kubernetes namespace, or with
-'unknown' for other files and the journal.
+'unknown' for other files and the journal. In a pod, --kubernetes-node adds the fields workload,
+service_name, container_image and label.NAME, and skips pods with the annotation lignum/exclude.
 Journal entries get the fields host, unit, syslog_identifier and pid, and the program's fields.
 The file of --config has an [[input]] table for each input. Its keys are name, files, stream and
 the flags above, as in from_end = true or exclude = ["*.tmp"].
@@ -117,6 +121,8 @@ void FollowArguments::declare_flags(CLI::App* command) {
       ->allow_extra_args(false);
   command->add_flag("--from-end", options.from_end,
                     "Skip what the files contain when they are followed for the first time");
+  command->add_option("--kubernetes-node", options.kubernetes_node,
+                      "Add the workload, image and labels of the pods on this Kubernetes node");
   command->add_option("--state-file", options.state_file,
                       "File that stores the positions [~/.local/state/logctl/follow-STREAM.json]");
 }
@@ -149,6 +155,14 @@ Result<FollowOptions> follow_options(const FollowArguments& arguments) {
     }
     options.patterns.push_back(
         std::filesystem::absolute(arguments.positionals[i]).lexically_normal());
+  }
+  // Those names lack the pod's UID, and so cannot tell a pod from its successor.
+  const auto is_link = [](const std::string& pattern) {
+    return pattern.contains("/log/containers/");
+  };
+  if (!options.kubernetes_node.empty() && std::ranges::any_of(options.patterns, is_link)) {
+    return fail(Errc::kInvalidArgument,
+                "--kubernetes-node needs the files '/var/log/pods/*/*/*.log' instead");
   }
   for (std::string& pattern : options.excluded) {
     if (pattern.contains('/')) pattern = std::filesystem::absolute(pattern).lexically_normal();
@@ -254,6 +268,14 @@ Result<std::vector<FollowOptions>> configured_inputs(const std::string& path) {
   return inputs;
 }
 
+Result<std::shared_ptr<void>> serve_if_wanted(const std::optional<std::string>& listen,
+                                              const FollowOptions& options) {
+  if (!listen) return nullptr;
+  return flag_value(
+      "--metrics-listen",
+      net::serve_probes(*listen, std::bind_front(&AgentMonitor::respond, options.monitor)));
+}
+
 class FollowCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
@@ -265,6 +287,8 @@ class FollowCommand final : public Command {
     input_flags_ = command->get_options();
     command->add_option("--config", config_, "Run the inputs that this TOML file describes");
     command->add_flag("--check", check_, "With --config: only validate the file");
+    command->add_option("--metrics-listen", metrics_listen_,
+                        "Serve /metrics and /readyz on this address, such as :7403");
     command->add_flag("--once", arguments_.options.once,
                       "Exit after reaching the end of all files");
     command->footer(kFollowHelp);
@@ -274,7 +298,8 @@ class FollowCommand final : public Command {
     if (config_) return prepare_config(*config_);
     if (check_) return fail(Errc::kInvalidArgument, "--check needs --config");
     TRY_ASSIGN(options, follow_options(arguments_));
-    return [options](Runtime& runtime) {
+    return [options, listen = metrics_listen_](Runtime& runtime) -> Outcome {
+      TRY_ASSIGN(server, serve_if_wanted(listen, options));
       return run_with_client(
           runtime, [&](Session& session) { return run_input(session, options); },
           [&](ClientOptions& client) { configure_follow(options, client); });
@@ -289,13 +314,18 @@ class FollowCommand final : public Command {
                   fmt::format("{} cannot be used with --config; move it to an [[input]] table",
                               flag->get_name()));
     }
-    return [path, check = check_, once = arguments_.options.once](Runtime& runtime) -> Outcome {
+    return [path, check = check_, once = arguments_.options.once,
+            listen = metrics_listen_](Runtime& runtime) -> Outcome {
       TRY_ASSIGN(inputs, configured_inputs(path));
       if (check) {
         runtime.terminal.status(path + " is valid");
         return ExitCode::kOk;
       }
-      for (FollowOptions& input : inputs) input.once = once;
+      for (FollowOptions& input : inputs) {
+        input.once = once;
+        input.monitor = inputs.front().monitor;
+      }
+      TRY_ASSIGN(server, serve_if_wanted(listen, inputs.front()));
       TRY(load_access(runtime));
       return supervise_inputs(runtime.global, inputs, runtime.interrupted);
     };
@@ -305,6 +335,7 @@ class FollowCommand final : public Command {
   // The flags that a configuration file replaces.
   std::vector<CLI::Option*> input_flags_;
   std::optional<std::string> config_;
+  std::optional<std::string> metrics_listen_;
   bool check_ = false;
 };
 

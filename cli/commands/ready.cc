@@ -5,7 +5,6 @@
 
 #include <CLI/App.hpp>
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
@@ -20,9 +19,9 @@
 #include "cli/commands/command_list.h"
 #include "cli/config/cluster_access.h"
 #include "cli/config/flag_value.h"
+#include "cli/config/http_call.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
@@ -96,52 +95,17 @@ struct ProbeReply {
   std::string text;
 };
 
-std::size_t keep_probe_body(char* data, std::size_t /*size*/, std::size_t bytes, void* into) {
-  std::string& body = *static_cast<std::string*>(into);
-  body.append(data, std::min(bytes, kProbeReplyBytesMax - body.size()));
-  return bytes;
-}
-
-int cancel_probe_if_set(void* flag, curl_off_t /*unused*/, curl_off_t /*unused*/,
-                        curl_off_t /*unused*/, curl_off_t /*unused*/) {
-  return static_cast<const std::atomic<bool>*>(flag)->load() ? 1 : 0;
-}
-
 ProbeReply send_probe(const std::string& url, std::chrono::milliseconds timeout,
                       const std::atomic<bool>& interrupted) {
-  static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
-  CHECK(kStarted == CURLE_OK);
-  ProbeReply reply{.url = url};
-  std::array<char, CURL_ERROR_SIZE> details{};
-  const std::unique_ptr<CURL, void (*)(CURL*)> curl(curl_easy_init(), curl_easy_cleanup);
-  CHECK(curl != nullptr);
-  const auto set = [&curl](CURLoption option, auto value) {
-    CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
-  };
-  set(CURLOPT_URL, url.c_str());
-  // An empty proxy overrides http_proxy and the related variables.
-  set(CURLOPT_PROXY, "");
-  set(CURLOPT_SSL_VERIFYPEER, 0L);
-  set(CURLOPT_SSL_VERIFYHOST, 0L);
-  set(CURLOPT_USERAGENT, "logctl/" LIGNUM_VERSION);
-  set(CURLOPT_NOSIGNAL, 1L);
-  // libcurl rejects a timeout of more than 24 days.
-  const std::chrono::milliseconds longest = std::chrono::days(1);
-  set(CURLOPT_TIMEOUT_MS, static_cast<long>(std::min(timeout, longest).count()));
-  set(CURLOPT_WRITEFUNCTION, &keep_probe_body);
-  set(CURLOPT_WRITEDATA, &reply.text);
-  set(CURLOPT_NOPROGRESS, 0L);
-  set(CURLOPT_XFERINFOFUNCTION, &cancel_probe_if_set);
-  set(CURLOPT_XFERINFODATA, &interrupted);
-  set(CURLOPT_ERRORBUFFER, details.data());
-  reply.code = curl_easy_perform(curl.get());
-  if (reply.code == CURLE_OK) {
-    CHECK(curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &reply.status) == CURLE_OK);
-  } else {
-    reply.text = details[0] != 0 ? details.data() : curl_easy_strerror(reply.code);
-  }
-  reply.text = visible(reply.text.substr(0, reply.text.find_first_of("\r\n")));
-  return reply;
+  const HttpResult result =
+      send_http({.url = url, .verifies_certificate = false, .timeout = timeout}, interrupted);
+  const bool failed = result.code != CURLE_OK;
+  const std::string& text = failed ? result.error : result.body;
+  return {
+      .url = url,
+      .code = result.code,
+      .status = failed ? 0 : result.status,
+      .text = visible(text.substr(0, std::min(text.find_first_of("\r\n"), kProbeReplyBytesMax)))};
 }
 
 ProbeReply probe_node(const std::vector<std::string>& urls, std::chrono::milliseconds timeout,

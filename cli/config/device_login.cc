@@ -5,7 +5,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <boost/json/object.hpp>
 #include <boost/json/parse.hpp>
@@ -23,13 +22,12 @@
 #include <utility>
 #include <vector>
 
+#include "cli/config/http_call.h"
 #include "cli/output/terminal.h"
 #include "net/client/connection_string.h"
-#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
-#include "storage/object/ca_bundle.h"
 #include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
@@ -37,9 +35,8 @@ namespace lignum::cli {
 
 namespace {
 
-constexpr std::size_t kSsoReplyBytesMax = std::size_t{4} << 20;
 // Longer than a node waits for its provider.
-constexpr long kSsoRequestTimeoutSeconds = 45;
+constexpr std::chrono::seconds kSsoRequestTimeout{45};
 // The default interval of RFC 8628, and its step after "slow_down".
 constexpr Duration kDevicePollStep = 5 * kSecond;
 
@@ -54,18 +51,6 @@ Duration sso_seconds(const boost::json::value& object, std::string_view name, Du
   const auto* const value = object.get_object().if_contains(name);
   if (value == nullptr || !value->is_int64()) return otherwise;
   return std::clamp<std::int64_t>(value->get_int64(), 1, kSecondsMax) * kSecond;
-}
-
-std::size_t keep_sso_reply(char* data, std::size_t /*size*/, std::size_t bytes, void* into) {
-  std::string& body = *static_cast<std::string*>(into);
-  if (body.size() + bytes > kSsoReplyBytesMax) return 0;
-  body.append(data, bytes);
-  return bytes;
-}
-
-int cancel_sso_request_if_set(void* flag, curl_off_t /*unused*/, curl_off_t /*unused*/,
-                              curl_off_t /*unused*/, curl_off_t /*unused*/) {
-  return static_cast<const std::atomic<bool>*>(flag)->load() ? 1 : 0;
 }
 
 Error sso_transfer_error(const std::string& url, CURLcode code, std::string_view details) {
@@ -100,42 +85,17 @@ Result<boost::json::value> call_sso_route(const DeviceLoginOptions& options,
                                           const std::string& path,
                                           const std::optional<std::string>& body,
                                           const std::atomic<bool>& interrupted) {
-  static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
-  CHECK(kStarted == CURLE_OK);
-  std::array<char, CURL_ERROR_SIZE> details{};
-  std::string reply;
-  const std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers(
-      curl_slist_append(nullptr, "Content-Type: application/json"), curl_slist_free_all);
-  const std::unique_ptr<CURL, void (*)(CURL*)> curl(curl_easy_init(), curl_easy_cleanup);
-  CHECK(curl != nullptr);
-  const auto set = [&curl](CURLoption option, auto value) {
-    CHECK(curl_easy_setopt(curl.get(), option, value) == CURLE_OK);
-  };
-  set(CURLOPT_URL, (options.url + path).c_str());
-  // A proxy could read a plaintext reply.
-  if (options.url.starts_with("http:")) set(CURLOPT_PROXY, "");
-  const std::string ca_file = options.ca_file.empty() ? storage::find_ca_bundle() : options.ca_file;
-  if (!ca_file.empty()) set(CURLOPT_CAINFO, ca_file.c_str());
-  set(CURLOPT_USERAGENT, "logctl/" LIGNUM_VERSION);
-  set(CURLOPT_NOSIGNAL, 1L);
-  set(CURLOPT_TIMEOUT, kSsoRequestTimeoutSeconds);
-  set(CURLOPT_WRITEFUNCTION, &keep_sso_reply);
-  set(CURLOPT_WRITEDATA, &reply);
-  set(CURLOPT_NOPROGRESS, 0L);
-  set(CURLOPT_XFERINFOFUNCTION, &cancel_sso_request_if_set);
-  set(CURLOPT_XFERINFODATA, &interrupted);
-  set(CURLOPT_ERRORBUFFER, details.data());
-  if (body) {
-    set(CURLOPT_POSTFIELDS, body->c_str());
-    set(CURLOPT_HTTPHEADER, headers.get());
-  }
-  if (const CURLcode code = curl_easy_perform(curl.get()); code != CURLE_OK) {
-    return std::unexpected(sso_transfer_error(
-        options.url, code, details[0] != 0 ? details.data() : curl_easy_strerror(code)));
-  }
-  long status = 0;
-  CHECK(curl_easy_getinfo(curl.get(), CURLINFO_RESPONSE_CODE, &status) == CURLE_OK);
-  return read_sso_reply(options.url, status, reply);
+  const HttpResult result = send_http({.url = options.url + path,
+                                       .method = body ? "POST" : "GET",
+                                       .headers = {"Content-Type: application/json"},
+                                       .body = body,
+                                       .ca_file = options.ca_file,
+                                       // A proxy could read a plaintext reply.
+                                       .may_use_proxy = !options.url.starts_with("http:"),
+                                       .timeout = kSsoRequestTimeout},
+                                      interrupted);
+  if (result.code == CURLE_OK) return read_sso_reply(options.url, result.status, result.body);
+  return std::unexpected(sso_transfer_error(options.url, result.code, result.error));
 }
 
 Result<std::string> choose_sso_provider(const DeviceLoginOptions& options,

@@ -257,9 +257,12 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
     out += "(tombstone)";
     net::add_logfmt_pair("key", text_of(*record.key), out);
   }
+  // The position is internal to `logctl follow`, and a pod's labels would fill several lines.
+  const bool from_agent = std::ranges::count(record.fields, kPositionField, &FieldView::name) > 0;
   for (const FieldView& field : record.fields) {
-    // This field is internal to `logctl follow`.
-    if (field.name == kPositionField) continue;
+    if (from_agent && (field.name == kPositionField || field.name == kImageField ||
+                       field.name.starts_with(kPodLabelPrefix)))
+      continue;
     const bool plain = options.escaping == Escaping::kVisible;
     net::add_logfmt_pair(field.name, plain ? storage::without_colors(field.value) : field.value,
                          out);

@@ -30,6 +30,7 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *status*++
 *logctl* *stat*++
 *logctl* *ready* [*--live*] [*--wait* _DURATION_] [_URL_]++
+*logctl* *kubernetes* *zone*|*setup*++
 *logctl* *verify* [*--map*] _DIR_++
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
@@ -206,13 +207,19 @@ stream is missing or denied waits without delaying the others.
 	Skip the existing contents of files that are followed for the first time.
 *--once*
 	Exit at the end of the files, with status 7 if a file is missing or was not read.
+*--kubernetes-node* _NAME_
+	In a pod: watch the pods of this Kubernetes node, and add the fields workload, service_name,
+	container_image and label.NAME to their records. Pods with the annotation lignum/exclude are
+	skipped, and the files of unknown pods wait.
+*--metrics-listen* _ADDRESS_
+	Serve /metrics, /readyz and /livez over plain HTTP on this address, such as :7403.
 *--state-file* _FILE_
 	File in which read positions are saved. Default: follow-STREAM.json in *$STATE_DIRECTORY*,
 	*$XDG_STATE_HOME/logctl* or ~/.local/state/logctl. With *{namespace}*, the positions are saved in
 	the directory _FILE_.d.
 *--config* _FILE_
 	Run several inputs, each described by an [[input]] table in this TOML file. The keys are *name*,
-	*files*, *stream* and the flags of *follow* except *--once*, as in _from_end = true_. A flag that may be
+	*files*, *stream* and the flags of *follow* except *--once* and *--metrics-listen*, as in _from_end = true_. A flag that may be
 	repeated takes a list. Each input saves its positions in follow-NAME.json, and waits without delaying
 	the others while its stream is missing or denied.
 *--check*
@@ -506,7 +513,21 @@ The flags of a rule:
 *settings ls*, *settings set* _NAME_ _VALUE_, *settings reset* _NAME_
 	List the settings that are stored in the cluster, change one, or give it its default.
 	_streams.undo_window_ is how long a deletion can be undone. _limits.disk_min_ confirms that nodes with
-	a disk limit this low may evict records. A change needs an administrator and feature level 2.
+	a disk limit this low may evict records. _limits.disk_default_ is the limit of the nodes that have none
+	of their own. A change needs an administrator and feature level 2.
+
+# KUBERNETES
+
+The Helm chart runs these commands in its pods. They use the pod's service account, whose files are in
+*$LOGCTL_KUBERNETES_ACCOUNT* if that is set. Secrets and ConfigMaps must exist, and are named _NAMESPACE_/_NAME_.
+
+*kubernetes zone* _NODE_ _FILE_
+	Write the label topology.kubernetes.io/zone of a Kubernetes node to a file, for *logd --zone-file*.
+*kubernetes setup* [*--login* _USER_ _SECRET_ _PERMISSION_]... [*--config-map* _NAME_] [*--disk-limit* _PERCENT_]
+	Give each user that permission, such as "write app", and the key in its Secret, which is generated if
+	it is missing. Store the connection string there too, and the cluster's public key and CA certificate
+	in the ConfigMap. If the cluster has no users and no streams, first set _limits.disk_default_. Needs
+	*--token-file*, and can be repeated.
 
 # POLICIES
 

@@ -8,10 +8,12 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/parse/container_log_parser.h"
@@ -40,6 +42,9 @@ struct Item {
   // Set if the text came from a container runtime's log file.
   std::optional<storage::ContainerPrefix> container = std::nullopt;
   LineTimeHint age = {};
+  // Fields that describe the program which wrote the text, such as the labels of a pod. Unlike
+  // InputOptions::fields, they can change from one item to the next.
+  std::span<const Field> source_fields = {};
 };
 
 // Reads items from `source`, which fills a buffer and returns the byte count, 0 at end of input, or

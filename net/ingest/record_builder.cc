@@ -21,7 +21,7 @@
 #include "raft/base/time.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_fields.h"
-#include "storage/parse/container_log_parser.h"
+#include "storage/query/exact_matching.h"
 #include "storage/query/mask.h"
 #include "storage/text/utf8.h"
 
@@ -131,22 +131,26 @@ RecordBuilder::RecordBuilder(const InputOptions& options, std::string name)
   if (options.format == InputFormat::kJson) text_options_.format = InputFormat::kLines;
 }
 
-void RecordBuilder::add_container(const storage::ContainerPrefix& prefix, Record& record) const {
-  // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
-  if (!options_.time_field || !record.time) record.time = to_millis(prefix.time);
+void RecordBuilder::add_source(const Item& item, Record& record) const {
   const auto add = [&](std::string_view name, std::string_view value) {
     if (std::ranges::find(options_.fields, name, &Field::name) != options_.fields.end()) return;
+    if (name == query::kServiceNameField) name = query::guessed_service_field(item.text);
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
-  add("stream", prefix.from_stderr ? "stderr" : "stdout");
-  if (prefix.attributes.empty()) return;
-  add("attrs", options_.mask ? options_.mask->json(prefix.attributes) : prefix.attributes);
+  if (const auto& prefix = item.container) {
+    // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
+    if (!options_.time_field || !record.time) record.time = to_millis(prefix->time);
+    add("stream", prefix->from_stderr ? "stderr" : "stdout");
+    if (!prefix->attributes.empty())
+      add("attrs", options_.mask ? options_.mask->json(prefix->attributes) : prefix->attributes);
+  }
+  for (const Field& field : item.source_fields) add(field.name, field.value);
 }
 
 Result<ParsedRecord> RecordBuilder::parse(const Item& item) const {
   const bool is_text = item.container && !item.text.starts_with('{');
   TRY_ASSIGN(parsed, parse_record(item.text, is_text ? text_options_ : options_));
-  if (item.container) add_container(*item.container, parsed.record);
+  add_source(item, parsed.record);
   return parsed;
 }
 
@@ -233,7 +237,7 @@ Result<RecordBuilder::Taken> RecordBuilder::take_masked(const Item& item) {
     taken.unknown_level_scale = std::move(parsed->unknown_level_scale);
   } else {
     record = unparsed_record(item.text, options_, parsed.error());
-    if (item.container) add_container(*item.container, record);
+    add_source(item, record);
     taken.unparsed = std::move(parsed.error());
   }
   taken.invalid_utf8 = !options_.raw && !is_utf8(item.text);

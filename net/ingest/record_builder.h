@@ -122,7 +122,7 @@ class RecordBuilder {
   [[nodiscard]] Result<ParsedRecord> parse(const Item& item) const;
   // Also fails if the record cannot be split into parts that the log accepts.
   [[nodiscard]] Result<ParsedRecord> parse_fitting(const Item& item) const;
-  void add_container(const storage::ContainerPrefix& prefix, Record& record) const;
+  void add_source(const Item& item, Record& record) const;
   // Fills in the missing level and time of a continuation line or a line without a timestamp.
   void complete(Record& record, const LineTimeHint& age);
   // Returns false if the record is dropped.

@@ -21,6 +21,12 @@ namespace lignum {
 // displayed nor included in full-text search.
 inline constexpr std::string_view kPositionField = "file_position";
 
+// The fields in which it stores the image of a container, and each label of a pod. A field hides
+// what the line itself says under the same name, so these avoid names such as `image` and
+// `version`.
+inline constexpr std::string_view kImageField = "container_image";
+inline constexpr std::string_view kPodLabelPrefix = "label.";
+
 // The field that names the tenant of a record. Loki uses the same label.
 inline constexpr std::string_view kTenantField = "__tenant_id__";
 

@@ -97,9 +97,14 @@ std::optional<ContainerLocation> container_of(std::string_view path) {
   constexpr std::string_view kContainers = "/containers/";
   ContainerLocation location;
   // None of the names in Kubernetes has an underscore.
-  if (const std::size_t pods = path.rfind(kPods); pods != std::string_view::npos) {
+  std::size_t pods = path.rfind(kPods);
+  // A container can be named "pods", too.
+  if (pods != std::string_view::npos && pods > 0 && !path.substr(pods + kPods.size()).contains('/'))
+    pods = path.rfind(kPods, pods - 1);
+  if (pods != std::string_view::npos) {
     std::string_view rest = path.substr(pods + kPods.size());
     std::string_view pod = take_until(rest, '/');
+    location.pod_directory = path.substr(0, pods + kPods.size() + pod.size());
     location.container = take_until(rest, '/');
     location.space = take_until(pod, '_');
     location.pod = take_until(pod, '_');

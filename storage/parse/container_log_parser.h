@@ -41,6 +41,8 @@ struct ContainerLocation {
   std::string_view space;  // the namespace
   std::string_view pod;
   std::string_view container;
+  // The path up to the directory of the pod; empty for the second form.
+  std::string_view pod_directory;
 };
 // Extracts the location from the path of a log file, which may have been rotated. The result points
 // into `path`. Returns nothing unless the path has one of these forms:

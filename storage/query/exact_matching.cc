@@ -12,8 +12,11 @@
 #include "storage/format/record_origin.h"
 #include "storage/parse/json_members.h"
 #include "storage/query/condition.h"
+#include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
+#include "storage/query/member_labels.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::query {
 
@@ -129,6 +132,18 @@ bool matches_exactly(const Node& node, const ReadRecord& record) {
 std::string name_in_record(std::string_view name, const ReadRecord& record) {
   if (!name.contains('_') || value_of(name, record)) return std::string(name);
   return name_with_label(name, record).value_or(std::string(name));
+}
+
+// A stored field hides the logfmt pairs of its name from searches, alerts and ingest rules, and a
+// JSON member from grouping. A guess must not hide what the line itself says.
+std::string_view guessed_service_field(std::string_view line) {
+  if (!line.contains(kServiceNameField)) return kServiceNameField;
+  const auto is_own = [](const LogfmtPair& pair) { return pair.name == kServiceNameField; };
+  const auto is_member = [](std::string_view suffix, std::string_view /*value*/) {
+    return suffix.substr(1) == kServiceNameField;
+  };
+  const bool has_own = any_member_label(strip(line), is_member) || any_message_field(line, is_own);
+  return has_own ? kServiceNameAlias : kServiceNameField;
 }
 
 }  // namespace lignum::query

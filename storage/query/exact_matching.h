@@ -18,6 +18,9 @@ inline constexpr std::string_view kExtractedSuffix = "_extracted";
 // The field for a guessed service_name if the line has one of its own. LogQL spells it as the same
 // label. The sender has not set it, so it hides nothing.
 inline constexpr std::string_view kServiceNameAlias = "service-name";
+inline constexpr std::string_view kServiceNameField = "service_name";
+// Returns the one of these two in which to store a guess for the service of `line`.
+[[nodiscard]] std::string_view guessed_service_field(std::string_view line);
 
 // Like matches() of matching.h, with four differences:
 //

@@ -125,7 +125,7 @@ if(TARGET logd AND TARGET logctl)
         list_permissions mask peers pipelines ready search_progress server_logs sharing tenants topic_config units
         planned_restart slow_names
         core_dumps crashes fields threads external_clients follow_archives follow_config follow_split_lines
-        tier_readers tier_settings undo)
+        follow_pods tier_readers tier_settings undo)
       add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
         ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
       set_tests_properties(${test} PROPERTIES LABELS e2e TIMEOUT 180)

@@ -98,7 +98,7 @@ class Namespaces(NodeCase):
         self.await_records("old", "new", "meanwhile")
 
     def test_kills_and_rotations_neither_lose_nor_repeat_lines(self):
-        self.add_user("--write", self.stream("*"), "--read", self.stream("*"))
+        self.add_user()
         namespaces = ["a", "b", "c"]
         for namespace in namespaces:
             self.write(namespace)

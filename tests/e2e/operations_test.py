@@ -415,7 +415,7 @@ class FollowAfterLoss(ClusterCase):
         self.follow_once(self.log)
         self.assertEqual(self.records(), self.lines)
 
-    def test_a_user_that_may_not_read_repeats_lines_and_says_so(self):
+    def test_a_user_that_may_only_write_repeats_no_line(self):
         self.logctl(*self.token, "users", "add", "root", "--admin")
         (self.directory / "login").write_text(
             self.logctl(*self.token, "users", "add", "agent", "--write", "app"))
@@ -429,8 +429,8 @@ class FollowAfterLoss(ClusterCase):
         self.kill(1)
         self.restore()
         self.follow_once(*flags)
-        self.assertIn("are repeated", self.text("agent"))
-        self.assertEqual(self.records(), self.lines[:1] + self.lines)
+        self.assertNotIn("repeated", self.text("agent"))
+        self.assertEqual(self.records(), self.lines)
 
     @unittest.skipUnless(JOURNAL_WRITER.exists(), "needs systemd-journal-remote")
     def test_entries_of_the_journal_are_sent_again(self):

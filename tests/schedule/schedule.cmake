@@ -35,7 +35,7 @@ set_tests_properties(
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster ingest_rules.Retries
   syslog.Senders tutorial
-  elasticsearch.SyslogNg follow_namespaces forwarding group_reader_KafkaClients
+  elasticsearch.SyslogNg follow_namespaces follow_pods forwarding group_reader_KafkaClients
   group_reader_Resuming http_certificate_expiry http_console http_console_features http_counts
   http_isolation http_loki_limits_of_counts http_loki_limits_of_memory http_many_streams
   http_native_port http_page http_proxy http_recipes http_reference http_search_limits http_security

@@ -14,23 +14,20 @@
 #include "net/ingest/record_builder.h"
 #include "storage/format/record_batch.h"
 #include "storage/query/exact_matching.h"
-#include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/mask.h"
-#include "storage/query/member_labels.h"
-#include "storage/text/encoding.h"
 
 namespace lignum::server::http {
 
 namespace {
 
-constexpr std::string_view kServiceNameLabel = "service_name";
 constexpr std::string_view kUnknownService = "unknown_service";
 // Loki refuses longer labels. Every part of a long record repeats the copy.
 constexpr std::size_t kServiceNameBytesMax = 2048;
 
 bool is_service_name(const Field& field) {
-  return field.name.starts_with("service") && query::label_name(field.name) == kServiceNameLabel;
+  return field.name.starts_with("service") &&
+         query::label_name(field.name) == query::kServiceNameField;
 }
 
 // The labels of a stream, and the attributes of a resource, follow the record's own fields.
@@ -41,19 +38,9 @@ std::string_view last_value_of(std::span<const Field> fields, std::string_view n
   return {};
 }
 
-// A stored field hides the logfmt pairs of its name from searches, alerts and ingest rules, and a
-// JSON member from grouping. A guess must not hide what the line itself says.
 std::string_view guessed_field_name(const Record& record) {
-  const std::string_view line(reinterpret_cast<const char*>(record.value.data()),
-                              record.value.size());
-  const auto is_own = [](const query::LogfmtPair& pair) { return pair.name == kServiceNameLabel; };
-  if (!line.contains(kServiceNameLabel)) return kServiceNameLabel;
-  const auto is_member = [](std::string_view suffix, std::string_view /*value*/) {
-    return suffix.substr(1) == kServiceNameLabel;
-  };
-  const bool has_own =
-      query::any_member_label(strip(line), is_member) || query::any_message_field(line, is_own);
-  return has_own ? query::kServiceNameAlias : kServiceNameLabel;
+  return query::guessed_service_field(
+      {reinterpret_cast<const char*>(record.value.data()), record.value.size()});
 }
 
 }  // namespace
@@ -92,7 +79,7 @@ std::optional<std::string_view> ServiceGuess::value_for(const Record& record) co
 
 std::size_t ServiceGuess::bytes_for(const Record& record) const {
   const auto value = value_for(record);
-  return value ? kServiceNameLabel.size() + value->size() : 0;
+  return value ? query::kServiceNameField.size() + value->size() : 0;
 }
 
 void ServiceGuess::add_to(Record& record) {
@@ -122,7 +109,7 @@ void ServiceGuess::remove_if_hidden(std::string_view guessed, Record& record) co
   if (!source.empty() && !is_masked(source)) return;
   // A rule may have removed the copy, or set a name of its own.
   const auto copy = std::ranges::find_if(fields, [&](const Field& field) {
-    return (field.name == kServiceNameLabel || field.name == query::kServiceNameAlias) &&
+    return (field.name == query::kServiceNameField || field.name == query::kServiceNameAlias) &&
            (field.value == guessed || is_masked(field.value));
   });
   if (copy == fields.end()) return;

@@ -38,6 +38,7 @@
 #include "server/logql/metric_evaluation.h"
 #include "server/logql/stages.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/match_cancellation.h"
 
@@ -108,9 +109,10 @@ void keep_first(LokiReader& reader, std::optional<std::uint64_t> limit, std::uin
   items.resize(limit.value_or(otherwise));
 }
 
-// Every line has a detected_level, and Loki does not list it among the labels of streams.
+// Every line has a detected_level, and Loki does not list it among the labels of streams. An
+// agent's position differs in every line, and so selects nothing useful.
 bool is_indexed(const logql::LokiLabel& label) {
-  return !label.value.empty() && label.name != "detected_level";
+  return !label.value.empty() && label.name != "detected_level" && label.name != kPositionField;
 }
 
 // ---------------------------------------------------------------- lines by label values
@@ -293,6 +295,7 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
     complete = complete && counts.other_fields.size() < query::kOtherFieldsMax;
     has_fields = has_fields || !counts.other_fields.empty();
     for (const std::string& field : counts.other_fields) {
+      if (field == kPositionField) continue;
       const std::string name = logql::label_name(field);
       const bool taken = name == "stream" || name == "detected_level";
       const bool is_new =

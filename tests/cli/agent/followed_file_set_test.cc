@@ -862,14 +862,16 @@ TEST(SentRecords, FindsSentRecordsFromGivenOffset) {
   append("aa:9");
   append("aa:9:2:12");
   append("no position");
-  const auto sent = find_sent_records(client, "app", {{.shard = 0, .offset = 1}});
+  const auto sent =
+      find_sent_records({.client = client, .names = {}}, "app", {{.shard = 0, .offset = 1}});
   ASSERT_TRUE(sent);
   EXPECT_EQ(sent->positions,
             (std::unordered_map<std::string, FilePosition>{
                 {"aa", {.position = 9, .ends = {0, 0, 12}}}, {"bb", {.position = 7}}}));
   EXPECT_EQ(client.streams.at("app").records.size(), 5U);
   // The stream had more shards before it was re-created.
-  const auto gone = find_sent_records(client, "app", {{.shard = 7, .offset = 1}});
+  const auto gone =
+      find_sent_records({.client = client, .names = {}}, "app", {{.shard = 7, .offset = 1}});
   ASSERT_TRUE(gone);
   EXPECT_THAT(gone->positions, IsEmpty());
 }

@@ -71,9 +71,10 @@ def main():
     queries = " ".join(target["expr"] for panel in dashboard["panels"]
                        for target in panel.get("targets", []))
     alerts = (DEPLOY / "helm/files/alerts.yml").read_text()
+    agent = re.findall(r"^\| `lignum_(agent_\w+)` \|", (OPERATING / "agent.md").read_text(), re.M)
     for place, text in [("lignum.json", queries), ("alerts.yml", alerts), ("metrics.md", page)]:
         findings += [f"{place}: there is no metric {name}"
-                     for name in sorted(names_in(text) - metrics.keys())]
+                     for name in sorted(names_in(text) - metrics.keys() - set(agent))]
     findings += wrong_runbooks(alerts)
     findings += undocumented_problems()
     print(*findings, f"{len(metrics)} metrics, {len(findings)} findings", sep="\n")

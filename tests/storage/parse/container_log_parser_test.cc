@@ -65,6 +65,7 @@ std::string place_in(std::string_view path) {
 TEST(ContainerLocation, IsParsedFromKubernetesPaths) {
   const std::string id(64, 'a');
   EXPECT_EQ(place_in("/var/log/pods/shop_cart-7d9_0f3c-11/web/0.log"), "shop cart-7d9 web");
+  EXPECT_EQ(place_in("/var/log/pods/shop_cart_0f3c/pods/0.log"), "shop cart pods");
   EXPECT_EQ(place_in("/host/log/pods/shop_cart-7d9_0f3c-11/web/12.log.20261219-100000"),
             "shop cart-7d9 web");
   EXPECT_EQ(place_in("/var/log/containers/cart-7d9_shop_web-app-" + id + ".log"),
