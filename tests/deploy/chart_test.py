@@ -79,7 +79,8 @@ class Templates(unittest.TestCase):
         self.assertNotEqual(first, second)
         objects = render("--set", "existingSecret=mine")
         self.assertNotIn("Secret/lignum-token", objects)
-        self.assertEqual(pod_of(objects["StatefulSet/lignum"])["volumes"][0]["secret"]["secretName"], "mine")
+        self.assertEqual(pod_of(objects["StatefulSet/lignum"])["volumes"][-1]["secret"]["secretName"], "mine")
+        self.assertEqual(objects, render("--set", "existingSecret=mine"))
 
     def test_settings_become_variables(self):
         settings = {"LOGD_LIMITS_MEMORY": 2000000000, "LOGD_SEARCH_INDEX": False, "LOGD_ZONE": "a",
@@ -107,6 +108,32 @@ class Templates(unittest.TestCase):
         labels = agent["spec"]["template"]["metadata"]["labels"].items()
         self.assertFalse(objects["Service/lignum"]["spec"]["selector"].items() <= labels)
         self.assertFalse(objects["PodDisruptionBudget/lignum"]["spec"]["selector"]["matchLabels"].items() <= labels)
+
+    def test_accounts_get_only_the_permissions_that_they_need(self):
+        def granted(*flags):
+            return {(name.partition("/")[2], rule["resources"][0], *rule.get("resourceNames", []), *rule["verbs"])
+                    for name, each in render(*EVERYTHING, *flags).items() for rule in each.get("rules", [])}
+        self.assertEqual(granted(), {
+            ("logs:lignum-zone", "nodes", "get"), ("logs:lignum-agent", "pods", "watch"),
+            ("logs:lignum-setup", "configmaps", "lignum-public", "patch"),
+            *(("logs:lignum-setup", "secrets", f"lignum-{name}-login", "get", "patch")
+              for name in ("admin", "agent", "monitoring"))})
+        self.assertEqual(granted("--set", "zoneFromNode=false,agent.podMetadata=false,setup.enabled=false"), set())
+        self.assertEqual(granted("--set", "image.tag=1.0.0"), set())
+        nodes = pod_of(render()["StatefulSet/lignum"])
+        self.assertEqual((nodes["serviceAccountName"], nodes["automountServiceAccountToken"]), ("lignum", False))
+        self.assertNotIn("serviceaccount", json.dumps(nodes["containers"]))
+
+    def test_setup_job_is_replaced_when_it_changes_and_absent_during_a_restore(self):
+        def jobs(*flags):
+            return {name: json.dumps(each) for name, each in render(*flags).items() if name.startswith("Job/lignum-setup")}
+        variants = [jobs(*flags) for flags in ([], ["--set=agent.enabled=true"], ["--set=env.LOGD_LIMITS_DISK=off"],
+                                               ["--set=setup.documents.users[0].name=a"],
+                                               ["--set=setup.documents.users[0].name=b"])]
+        self.assertEqual(len({name for variant in variants for name in variant}), len(variants))
+        self.assertEqual(["--disk-limit=80%" in str(variant) for variant in variants[:3]], [True, True, False])
+        self.assertEqual(jobs("--set=restore.url=/backup"), {})
+        self.assertIn("would not be applied", self.refusal("--set=setup.enabled=false,setup.documents.users[0].name=a"))
 
     def test_prometheus_scrapes_each_node_once_and_verifies_it(self):
         objects = render(*EVERYTHING, "--set", "serviceMonitor.labels.release=prometheus")
@@ -174,7 +201,7 @@ class Templates(unittest.TestCase):
         objects = render(*(f"--set-json={name}={json.dumps(value)}" for name, value in values.items()))
         nodes, agent = pod_of(objects["StatefulSet/logs"]), objects["DaemonSet/logs-agent"]
         self.assertEqual(nodes["containers"][0]["image"], f"lignum:1@{digest}")
-        self.assertEqual(nodes["initContainers"], values["initContainers"])
+        self.assertEqual(nodes["initContainers"][1:], values["initContainers"])
         self.assertIn("nodeAffinity", nodes["affinity"])
         self.assertEqual([term["topologyKey"] for term in nodes["affinity"]["podAntiAffinity"][required]],
                          ["rack", "kubernetes.io/hostname"])
@@ -201,12 +228,13 @@ class Templates(unittest.TestCase):
         self.assertFalse(objects["Service/lignum"]["spec"]["selector"].items() <= labels)
 
     def test_reused_values_of_version_1_0_give_the_defaults(self):
-        added = [*OPTIONAL_VALUES, "restore", "prometheusRule", "dashboard", "affinity", "initContainers"]
+        added = [*OPTIONAL_VALUES, "restore", "prometheusRule", "dashboard", "affinity", "initContainers",
+                 "setup", "zoneFromNode"]
         self.assertEqual(render("--set=existingSecret=mine", *(f"--set={name}=null" for name in added)),
                          render("--set=existingSecret=mine"))
 
     def test_documented_values_are_accepted(self):
-        values = re.search(r"```yaml\n(.*?)```", (TOP / "docs/operating/install.md").read_text(), re.DOTALL)[1]
+        values = "".join(re.findall(r"```yaml\n(.*?)```", (TOP / "docs/operating/install.md").read_text(), re.DOTALL))
         self.assertIn("kafka-2.example.com", run("helm", "template", "lignum", CHART, "-f", "-", stdin=values))
 
     def test_rejects_unsafe_or_contradictory_exposure(self):
@@ -386,7 +414,7 @@ class ControlPlane(unittest.TestCase):
         run("kubectl", "create", "-f", "-", stdin=json.dumps({
             "apiVersion": "v1", "kind": "Node",
             "metadata": {"name": "host-1", "labels": {"kubernetes.io/os": "linux"}}}))
-        notes = self.helm("upgrade", "--set", f"agent.enabled=true,agent.namespace={agents}")
+        notes = self.helm("upgrade", "--set", f"agent.enabled=true,agent.namespace={agents},setup.enabled=false")
         commands = re.findall(r"^  (?:login|key)=.*(?:\n    .*)+", notes, re.MULTILINE)
         login = "lignum://user:lgn_key@node:7400/cluster"
         run("bash", "-e", "-c", "\n".join([f"lignum() {{ echo {login}; }}", *commands]))

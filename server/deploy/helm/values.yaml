@@ -28,6 +28,20 @@ drainedTo: 0
 # they would generate another token each time.
 existingSecret: ""
 
+# A Job that runs after each installation and upgrade. It stores the logins of an administrator, the
+# agent and Prometheus in Secrets, and gives a new cluster a disk limit of 80%, unless `env` has
+# LOGD_LIMITS_DISK. Then it applies the documents.
+setup:
+  enabled: true
+  # The lists of `logctl apply` (docs/apply.md), such as `users` and `policies`. An object that you
+  # remove here is deleted, unless it is a stream or nothing else remains.
+  documents: {}
+  # The variables that `key_env` and `url_env` name there, usually from Secrets.
+  env: []
+  envFrom: []
+  # Further arguments of `logctl apply`, such as [--allow-data-loss].
+  args: []
+
 # The volume of each node. docs/operating/install.md explains how to grow it later.
 persistence:
   size: 20Gi
@@ -61,6 +75,9 @@ restore:
 
 # Schedules at most one node on each host. Disable this only for tests.
 onePodPerHost: true
+# Reads each node's zone from the label topology.kubernetes.io/zone of its host, which needs a
+# ClusterRole. Without it, only Kubernetes 1.35 and later tell a pod its zone.
+zoneFromNode: true
 # Applies in addition to onePodPerHost.
 affinity: {}
 nodeSelector: {}
@@ -81,8 +98,9 @@ podSecurityContext:
 
 clusterDomain: cluster.local
 
-# The account of the nodes' pods. They do not use the Kubernetes API.
+# The account of the nodes' pods. Only the init container that reads the zone gets its token.
 serviceAccount:
+  # With zoneFromNode, an account is created anyway, unless you name one.
   create: false
   # Default: NAME, the name of the StatefulSet, if it is created; otherwise the namespace's default.
   name: ""
@@ -139,9 +157,12 @@ agent:
   # Default: the namespace of the release.
   namespace: ""
   # A Secret in that namespace with the agent's connection string under the key `login`.
-  # Default: NAME-agent, where NAME is the name of the StatefulSet.
+  # Default: NAME-agent-login, which the setup Job fills. NAME is the name of the StatefulSet.
   existingSecret: ""
   stream: k8s-{namespace}
+  # Adds each pod's workload, image and labels, and honors the annotation lignum/exclude. This needs
+  # a ClusterRole that may watch pods.
+  podMetadata: true
   # Further arguments of `logctl follow`, such as [--json] or [--exclude, /var/log/pods/test_*].
   extraArgs: []
   resources:
@@ -159,11 +180,11 @@ agent:
   extraVolumes: []
   extraVolumeMounts: []
 
-# Requires the Prometheus Operator.
+# Scrapes the nodes, and with a PodMonitor the agents. Requires the Prometheus Operator.
 serviceMonitor:
   enabled: false
   # A Secret with a user's key under `key`, and the cluster's CA certificate under `ca.pem`.
-  # Default: NAME-monitoring.
+  # Default: NAME-monitoring-login, which the setup Job fills.
   existingSecret: ""
   interval: 15s
   # The labels by which your Prometheus selects ServiceMonitors.

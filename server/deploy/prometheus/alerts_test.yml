@@ -375,3 +375,22 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="LignumProblem", host="a"}', value: 1}
+
+  - name: Agents that are down, blocked, waiting or behind; a short outage raises nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="logctl", instance="down"}', values: '0x20'}
+      - {series: 'up{job="logctl", instance="brief"}', values: '1x10 0x5 1x5'}
+      - {series: 'lignum_agent_blocked{job="logctl", instance="brief", stream="a"}', values: '0x10 1x5 0x5'}
+      - {series: 'lignum_agent_lag_bytes{job="logctl", instance="brief", stream="a"}', values: '50000x20'}
+      - {series: 'lignum_agent_blocked{job="logctl", instance="blocked", stream="a"}', values: '1x20'}
+      - {series: 'lignum_agent_waiting_files{job="logctl", instance="waiting", stream="a"}', values: '2x20'}
+      - {series: 'lignum_agent_lag_bytes{job="logctl", instance="behind", stream="a"}', values: '20000000x20'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="LignumAgentDown", instance="down"}', value: 1}
+          - {labels: '{alertname="LignumAgentStalled", instance="blocked"}', value: 1}
+          - {labels: '{alertname="LignumAgentStalled", instance="waiting"}', value: 1}
+          - {labels: '{alertname="LignumAgentStalled", instance="behind"}', value: 1}

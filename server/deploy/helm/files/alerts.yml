@@ -335,3 +335,25 @@ groups:
         annotations:
           summary: The lag of a consumer group is unknown or partial. "logctl consumers ls" shows the reason.
           runbook: docs/operating/metrics.md#consumers-are-behind
+
+      # Agents. The name of their scrape job must begin with "logctl".
+
+      - alert: LignumAgentDown
+        expr: up{job=~"logctl.*"} == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The agent on {{ $labels.instance }} does not respond, so its logs may not be collected.
+          runbook: docs/operating/agent.md#monitoring
+
+      - alert: LignumAgentStalled
+        expr: >-
+          count without (input, stream) (
+            lignum_agent_blocked == 1 or lignum_agent_waiting_files > 0 or lignum_agent_lag_bytes > 10e6
+            or lignum_agent_api_failing == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The agent on {{ $labels.instance }} is blocked, behind, or cut off from the Kubernetes API. Its log has the reason.
+          runbook: docs/operating/agent.md#monitoring

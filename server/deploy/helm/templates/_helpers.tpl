@@ -22,12 +22,66 @@
 {{ .Values.agent.namespace | default .Release.Namespace }}
 {{- end }}
 
+{{/* Not empty unless the value is false, or the image has version 1.0. The arguments are the value and $. */}}
+{{- define "lignum.isOn" -}}
+{{- if not (or (eq (toString (first .)) "false") (include "lignum.isVersion1.0" (last .))) }}true{{ end }}
+{{- end }}
+
+{{- define "lignum.hasSetup" -}}
+{{ include "lignum.isOn" (list (.Values.setup).enabled .) }}
+{{- end }}
+
+{{- define "lignum.readsZone" -}}
+{{- if not (hasKey .Values.env "LOGD_ZONE") }}{{ include "lignum.isOn" (list .Values.zoneFromNode .) }}{{ end }}
+{{- end }}
+
+{{/* The Secrets that the setup Job fills have other names than those that users have made by hand. */}}
 {{- define "lignum.agentSecret" -}}
-{{ .Values.agent.existingSecret | default (printf "%s-agent" (include "lignum.name" .)) }}
+{{ .Values.agent.existingSecret | default (print (include "lignum.name" .) "-agent" (and (include "lignum.hasSetup" .) "-login")) }}
 {{- end }}
 
 {{- define "lignum.monitoringSecret" -}}
-{{ .Values.serviceMonitor.existingSecret | default (printf "%s-monitoring" (include "lignum.name" .)) }}
+{{ .Values.serviceMonitor.existingSecret | default (print (include "lignum.name" .) "-monitoring" (and (include "lignum.hasSetup" .) "-login")) }}
+{{- end }}
+
+{{/* The names of the agent's streams, as a permission has them. */}}
+{{- define "lignum.agentStreams" -}}
+{{ regexReplaceAll "\\{namespace\\}.*" .Values.agent.stream "*" }}
+{{- end }}
+
+{{/*
+Grants `rules` to the service account `account` of the namespace `home`: in `namespace`, or without that in the whole
+cluster. `root` is $.
+*/}}
+{{- define "lignum.grant" -}}
+{{- $kind := ternary "Role" "ClusterRole" (hasKey . "namespace") }}
+{{- /* Releases of one name in different namespaces must not share a role. */}}
+{{- $name := printf "%s:%s-%s" .root.Release.Namespace (include "lignum.name" .root) .purpose }}
+{{- $metadata := dict "name" $name "labels" (include "lignum.labels" .root | fromYaml) | merge (pick . "namespace") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata: {{ toJson $metadata }}
+rules: {{ toJson .rules }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata: {{ toJson $metadata }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ $name | quote }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ .account | quote }}, namespace: {{ .home | quote }}}
+{{- end }}
+
+{{/* An object without content. The arguments are its kind, its name, its namespace and $. */}}
+{{- define "lignum.object" }}
+---
+apiVersion: v1
+kind: {{ index . 0 }}
+metadata:
+  name: {{ index . 1 | quote }}
+  namespace: {{ index . 2 | quote }}
+  labels:
+    {{- include "lignum.labels" (index . 3) | nindent 4 }}
 {{- end }}
 
 {{- define "lignum.instanceLabels" -}}
@@ -55,7 +109,6 @@ app.kubernetes.io/component: agent
 
 {{/* The fields that all pods share. */}}
 {{- define "lignum.pod" -}}
-automountServiceAccountToken: false
 # A Service named logd would otherwise set LOGD_* variables, which logd rejects.
 enableServiceLinks: false
 {{- with .Values.image.pullSecrets }}
@@ -69,16 +122,13 @@ imagePullSecrets:
 {{/* The fields that the pods of the nodes share with that of a restore. */}}
 {{- define "lignum.nodePod" -}}
 {{ include "lignum.pod" . }}
+automountServiceAccountToken: false
 {{ include "lignum.scheduling" .Values }}
 {{- with include "lignum.serviceAccount" . }}
 serviceAccountName: {{ . | quote }}
 {{- end }}
 securityContext:
   {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.initContainers }}
-initContainers:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
 {{- end }}
 
 {{/* Their mounts, their volumes other than `data`, and the claim for that. */}}
@@ -216,9 +266,10 @@ loadBalancerSourceRanges: {{ .loadBalancerSourceRanges | default list | toJson }
 {{- end }}
 {{- end }}
 
+{{/* The namespace's default account must not get the permission to read the zone. */}}
 {{- define "lignum.serviceAccount" -}}
-{{- with .Values.serviceAccount }}
-{{- if .name }}{{ .name }}{{ else if .create }}{{ include "lignum.name" $ }}{{ end }}
+{{- if (.Values.serviceAccount).name }}{{ .Values.serviceAccount.name }}
+{{- else if or (.Values.serviceAccount).create (include "lignum.readsZone" .) }}{{ include "lignum.name" . }}
 {{- end }}
 {{- end }}
 

@@ -2,7 +2,7 @@
 {{- $name := include "lignum.name" . }}
 {{- $replicas := int .Values.replicas }}
 
-{{- range list "LOGD_ADVERTISE" "LOGD_DATA" "LOGD_HTTP" "LOGD_JOIN" "LOGD_LISTEN" "LOGD_PEERS" "LOGD_TOKEN_FILE" "POD_NAME" }}
+{{- range list "LOGD_ADVERTISE" "LOGD_DATA" "LOGD_HTTP" "LOGD_JOIN" "LOGD_LISTEN" "LOGD_PEERS" "LOGD_TOKEN_FILE" "LOGD_ZONE_FILE" "POD_NAME" }}
   {{- if hasKey $.Values.env . }}
     {{- fail (printf "env.%s cannot be set, because the chart configures the cluster's members, ports and volumes; remove it" .) }}
   {{- end }}
@@ -18,6 +18,10 @@
   {{- if hasKey ($.Values.podLabels | default dict) . }}
     {{- fail (printf "podLabels cannot contain %s, because the chart selects its pods by that label; remove it" .) }}
   {{- end }}
+{{- end }}
+
+{{- if and (.Values.setup).documents (not (include "lignum.hasSetup" .)) }}
+  {{- fail "setup.documents would not be applied, because setup.enabled is false or the image has version 1.0" }}
 {{- end }}
 
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}

@@ -40,6 +40,7 @@ spec:
       restartPolicy: Never
       {{- include "lignum.nodePod" . | nindent 6 }}
       affinity: {{ .Values.affinity | default dict | toJson }}
+      initContainers: {{ .Values.initContainers | default list | toJson }}
       containers:
         - name: restore
           {{- include "lignum.container" . | nindent 10 }}

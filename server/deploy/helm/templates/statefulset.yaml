@@ -10,6 +10,7 @@
   {{- $names = append $names . }}
 {{- end }}
 {{- $env := mergeOverwrite (include "lignum.defaultEnv" . | fromYaml) .Values.env (include "lignum.impliedEnv" . | fromYaml) }}
+{{- $readsZone := include "lignum.readsZone" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -59,6 +60,25 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "lignum.nodeLabels" . | nindent 14 }}
+      initContainers:
+        {{- if $readsZone }}
+        - name: zone
+          {{- include "lignum.container" . | nindent 10 }}
+          command: [logctl, kubernetes, zone, $(NODE_NAME), /run/lignum-zone/zone]
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: zone, mountPath: /run/lignum-zone}
+            - {name: kubernetes-api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+        {{- end }}
+        {{- with .Values.initContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       containers:
         - name: logd
           {{- include "lignum.container" . | nindent 10 }}
@@ -80,7 +100,10 @@ spec:
               value: /run/lignum/token
             - name: LOGD_TLS_NAMES
               value: {{ join "," $names | quote }}
-            {{- if not (hasKey .Values.env "LOGD_ZONE") }}
+            {{- if $readsZone }}
+            - name: LOGD_ZONE_FILE
+              value: /run/lignum-zone/zone
+            {{- else if not (hasKey .Values.env "LOGD_ZONE") }}
             # Kubernetes 1.35 and later copy this label from the host. Otherwise the zone is empty.
             - name: LOGD_ZONE
               valueFrom:
@@ -122,8 +145,20 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
+            {{- if $readsZone }}
+            - {name: zone, mountPath: /run/lignum-zone, readOnly: true}
+            {{- end }}
             {{- include "lignum.mounts" . | nindent 12 }}
       volumes:
+        {{- if $readsZone }}
+        - {name: zone, emptyDir: {}}
+        # Unlike the automatic mount, this one is only in the init container.
+        - name: kubernetes-api
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
         {{- include "lignum.volumes" . | nindent 8 }}
   # Kubernetes keeps these volumes after a scale-down or an uninstallation.
   volumeClaimTemplates:
