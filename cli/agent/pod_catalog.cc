@@ -86,13 +86,13 @@ std::shared_ptr<const SourceInfo> PodCatalog::describe(const std::string& path) 
 
 void PodCatalog::run(const KubernetesApi& api, std::promise<void> tried) {
   set_thread_name("pods");
-  watch(api, kPodWatchTimeMin);
+  note(watch(api, kPodWatchTimeMin));
   tried.set_value();
   while (!stop_) {
     // The success of a watch shows only at its end, so the first one after a failure is short.
     if (is_failing_) sleep_unless_stopped(stop_, kPodRetryPause);
     const auto begun = Clock::now();
-    watch(api, is_failing_ ? kPodWatchTimeMin : kPodWatchTime);
+    note(watch(api, is_failing_ ? kPodWatchTimeMin : kPodWatchTime));
     // A proxy may end every watch at once.
     if (Clock::now() - begun < kPodWatchTimeMin) sleep_unless_stopped(stop_, kPodWatchTimeMin);
   }
@@ -101,30 +101,33 @@ void PodCatalog::run(const KubernetesApi& api, std::promise<void> tried) {
 // A watch from version 0 begins with an event for each pod. Unlike a list, it needs memory for only
 // one pod at a time, however large tenants make them. A watch from a later version also reports the
 // pods that have come and gone during an outage.
-void PodCatalog::watch(const KubernetesApi& api, std::chrono::seconds time) {
+Result<void> PodCatalog::watch(const KubernetesApi& api, std::chrono::seconds time) {
+  const std::string pods = "pods?fieldSelector=spec.nodeName%3D" + options_.kubernetes_node;
+  std::string query = fmt::format("{}&resourceVersion={}&allowWatchBookmarks=true", pods, version_);
+  std::string next = version_;
   if (version_.empty()) {
+    // The first events are unordered, and Kubernetes 1.34 can refuse bookmarks with them. So the
+    // next watch continues from the version of a list that matches no pod.
+    TRY_ASSIGN(none, api.get(pods + ",metadata.name%3D-&resourceVersion=0"));
+    query = pods + "&resourceVersion=0";
+    // A short watch may end before all pods have arrived.
+    if (time == kPodWatchTime) next = text_at(none, {"metadata", "resourceVersion"});
     const MutexLock lock(mutex_);
     for (auto& [name, pod] : pods_) pod.exists = false;
   }
-  bool is_complete = true;
   const Result<void> outcome =
-      api.watch(fmt::format("pods?fieldSelector=spec.nodeName%3D{}&resourceVersion={}",
-                            options_.kubernetes_node, version_.empty() ? "0" : version_),
-                time, [&](const boost::json::value& event) {
-                  const std::string type = text_at(event, {"type"});
-                  if (type == "ADDED" || type == "MODIFIED" || type == "DELETED") {
-                    if (put(object_at(event, {"object"}), type != "DELETED")) store();
-                    return;
-                  }
-                  // The first events are unordered, so only a bookmark is a place to resume. An
-                  // error, as for a version that is too old, has no version.
-                  version_ = text_at(event, {"object", "metadata", "resourceVersion"});
-                  is_complete = is_complete && type == "BOOKMARK";
-                });
-  // After a restore of etcd, a watch from a version in the future reports nothing.
-  if (outcome ? is_complete && review() : outcome.error().code() == Errc::kTrimmed)
-    version_.clear();
-  note(outcome);
+      api.watch(query, time, [&](const std::string& type, const boost::json::value& object) {
+        if (type == "BOOKMARK") {
+          version_ = next = text_at(object, {"metadata", "resourceVersion"});
+        } else if (put(object, type != "DELETED")) {
+          store();
+        }
+      });
+  if (!outcome && outcome.error().code() != Errc::kTrimmed) return outcome;
+  // After a restore of etcd, a watch from a version in the future reports nothing. So files that
+  // still wait are a reason to start again.
+  version_ = !outcome || review() ? "" : next;
+  return {};
 }
 
 bool PodCatalog::put(const boost::json::value& object, bool exists) {

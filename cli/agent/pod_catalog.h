@@ -56,7 +56,8 @@ class PodCatalog {
   };
 
   void run(const KubernetesApi& api, std::promise<void> tried);
-  void watch(const KubernetesApi& api, std::chrono::seconds time) EXCLUDES(mutex_);
+  [[nodiscard]] Result<void> watch(const KubernetesApi& api, std::chrono::seconds time)
+      EXCLUDES(mutex_);
   // Returns true if the pod's summary has changed.
   [[nodiscard]] bool put(const boost::json::value& object, bool exists) EXCLUDES(mutex_);
   // Forgets old pods, and gives up on unknown ones whose files are deleted. Returns true if files

@@ -14,7 +14,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdlib>
-#include <functional>
 #include <string>
 #include <string_view>
 
@@ -106,15 +105,22 @@ Result<void> KubernetesApi::patch(const std::string& path,
   return {};
 }
 
-Result<void> KubernetesApi::watch(
-    const std::string& path, std::chrono::seconds time,
-    const std::function<void(const boost::json::value& event)>& on_event) const {
-  TRY(send(
-      {.url =
-           fmt::format("{}&watch=1&allowWatchBookmarks=true&timeoutSeconds={}", path, time.count()),
-       .timeout = time,
-       .on_line = [&on_event](std::string_view line) { on_event(parse_kubernetes_json(line)); }}));
-  return {};
+Result<void> KubernetesApi::watch(const std::string& path, std::chrono::seconds time,
+                                  const OnEvent& on_event) const {
+  Result<void> outcome;
+  const auto on_line = [&](std::string_view line) {
+    const boost::json::value event = parse_kubernetes_json(line);
+    const boost::json::value& object = value_at(event, {"object"});
+    if (const std::string type = text_at(event, {"type"}); !type.empty() && type != "ERROR")
+      return on_event(type, object);
+    outcome = fail(
+        value_at(object, {"code"}) == boost::json::value(410) ? Errc::kTrimmed : Errc::kUnavailable,
+        "the Kubernetes API has ended a watch: " + visible(text_at(object, {"message"})));
+  };
+  TRY(send({.url = fmt::format("{}&watch=1&timeoutSeconds={}", path, time.count()),
+            .timeout = time,
+            .on_line = on_line}));
+  return outcome;
 }
 
 std::string text_at(const boost::json::value& value, JsonPath path) {

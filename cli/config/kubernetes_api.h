@@ -34,11 +34,11 @@ class KubernetesApi {
   // Applies a JSON merge patch (RFC 7386).
   [[nodiscard]] Result<void> patch(const std::string& path,
                                    const boost::json::object& changes) const;
-  // Passes the events of a watch to `on_event`, until the server ends it after `time`.
-  // `path` must have a query.
-  [[nodiscard]] Result<void> watch(
-      const std::string& path, std::chrono::seconds time,
-      const std::function<void(const boost::json::value& event)>& on_event) const;
+  // Receives the type of an event, such as ADDED or BOOKMARK, and its object.
+  using OnEvent = std::function<void(const std::string& type, const boost::json::value& object)>;
+  // Watches until the server ends that after `time`, or reports an error. `path` must have a query.
+  [[nodiscard]] Result<void> watch(const std::string& path, std::chrono::seconds time,
+                                   const OnEvent& on_event) const;
 
  private:
   KubernetesApi(std::string url, std::string account, const std::atomic<bool>& cancel)

@@ -114,7 +114,7 @@ class Templates(unittest.TestCase):
             return {(name.partition("/")[2], rule["resources"][0], *rule.get("resourceNames", []), *rule["verbs"])
                     for name, each in render(*EVERYTHING, *flags).items() for rule in each.get("rules", [])}
         self.assertEqual(granted(), {
-            ("logs:lignum-zone", "nodes", "get"), ("logs:lignum-agent", "pods", "watch"),
+            ("logs:lignum-zone", "nodes", "get"), ("logs:lignum-agent", "pods", "list", "watch"),
             ("logs:lignum-setup", "configmaps", "lignum-public", "patch"),
             *(("logs:lignum-setup", "secrets", f"lignum-{name}-login", "get", "patch")
               for name in ("admin", "agent", "monitoring"))})

@@ -28,12 +28,17 @@ class Pods(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):  # noqa: N802
         api, query = self.server, dict(urllib.parse.parse_qsl(self.path.partition("?")[2]))
-        allowed = self.headers["Authorization"] == "Bearer secret" and query["fieldSelector"] == "spec.nodeName=host-1"
+        allowed = self.headers["Authorization"] == "Bearer secret" and "spec.nodeName=host-1" in query["fieldSelector"]
         is_up = allowed and not api.is_down
+        api.resumed = getattr(api, "resumed", False) or query["resourceVersion"] != "0"
         self.send_response(200 if is_up else 503)
         self.end_headers()
         if not is_up:
             return self.reply({"message": "etcd is away"})
+        if "watch" not in query:
+            return self.reply({"metadata": {"resourceVersion": str(len(api.events))}, "items": []})
+        if api.error:
+            return self.reply({"type": "ERROR", "object": {"kind": "Status", "message": api.error, "code": 500}})
         version, end = int(query["resourceVersion"]), time.monotonic() + min(int(query["timeoutSeconds"]), 2)
         if version == 0:
             events = list(api.events)
@@ -48,8 +53,10 @@ class Pods(http.server.BaseHTTPRequestHandler):
                 version += 1
                 self.reply({"type": kind, "object": pod})
             if api.is_down or time.monotonic() > end:
-                return self.reply({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}})
+                break
             time.sleep(0.02)
+        if "allowWatchBookmarks" in query:
+            self.reply({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}})
 
     def reply(self, value):
         with contextlib.suppress(OSError):
@@ -75,7 +82,7 @@ class Agent(NodeCase):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.directory / "ca.crt", self.directory / "key")
         self.api.socket = context.wrap_socket(self.api.socket, server_side=True)
-        self.api.events, self.api.is_down, self.api.oldest_version = [], False, 0
+        self.api.events, self.api.is_down, self.api.oldest_version, self.api.error = [], False, 0, ""
         threading.Thread(target=self.api.serve_forever).start()
         self.addCleanup(self.api.shutdown)
         # While this socket is bound, the kernel gives its port to no other test.
@@ -234,6 +241,7 @@ class Agent(NodeCase):
         self.write("first", "first")
         self.start("--create")
         self.await_lines("first")
+        self.wait_until(lambda: self.api.resumed, "the agent has a version")
         self.api.is_down = True
         self.await_message("etcd is away")
         # Only a watch that resumes can report this pod.
@@ -251,8 +259,11 @@ class Agent(NodeCase):
         self.await_lines("first", "brief", "late")
 
     def test_once_fails_if_a_pod_is_unknown(self):
+        self.put("web")
         self.write("web", "line")
+        self.api.error = "the storage is too old"
         self.assertEqual(self.start("--create", "--once").wait(60), 7)
+        self.await_message(self.api.error)
         self.await_message("is not read until")
 
     def test_missing_stream_shows_in_the_probe_and_the_metrics(self):

@@ -161,7 +161,7 @@ agent:
   existingSecret: ""
   stream: k8s-{namespace}
   # Adds each pod's workload, image and labels, and honors the annotation lignum/exclude. This needs
-  # a ClusterRole that may watch pods.
+  # a ClusterRole that may list and watch pods.
   podMetadata: true
   # Further arguments of `logctl follow`, such as [--json] or [--exclude, /var/log/pods/test_*].
   extraArgs: []

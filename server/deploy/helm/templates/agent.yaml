@@ -5,7 +5,7 @@
 {{- $hasMetrics := not (include "lignum.isVersion1.0" .) }}
 {{- if $readsPods }}
 {{- include "lignum.object" (list "ServiceAccount" $name $namespace .) }}
-{{- $rule := dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "watch") }}
+{{- $rule := dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "list" "watch") }}
 {{ include "lignum.grant" (dict "root" . "purpose" "agent" "account" $name "home" $namespace "rules" (list $rule)) }}
 {{- end }}
 ---
