@@ -77,8 +77,9 @@ boost::json::value excluded_pod_summary() { return {{"exclude", "true"}}; }
 
 boost::json::value summarize_pod(const boost::json::value& pod) {
   // A value such as "yes" must not leak what its author has meant to exclude.
-  const std::string exclude = text_at(pod, {"metadata", "annotations", "lignum/exclude"});
-  if (!exclude.empty() && exclude != "false") return excluded_pod_summary();
+  const auto* const exclude =
+      object_at(pod, {"metadata", "annotations"}).if_contains("lignum/exclude");
+  if (exclude != nullptr && *exclude != boost::json::value("false")) return excluded_pod_summary();
   const auto limited = [](const std::string& text) {
     return text.substr(0, utf8_boundary(text, kPodTextBytesMax));
   };

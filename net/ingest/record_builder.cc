@@ -137,6 +137,16 @@ void RecordBuilder::add_source(const Item& item, Record& record) const {
     if (name == query::kServiceNameField) name = query::guessed_service_field(item.text);
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
+  // Of two fields with one name, the first is grouped by and becomes the label. A program must not
+  // be able to attribute its lines to another workload that way.
+  const auto add_first = [&](const Field& field) {
+    const auto own = std::ranges::find(record.fields, field.name, &Field::name);
+    if (own == record.fields.end() || field.name == query::kServiceNameField) {
+      add(field.name, field.value);
+    } else if (std::ranges::count(options_.fields, field.name, &Field::name) == 0) {
+      record.fields.insert(own, field);
+    }
+  };
   if (const auto& prefix = item.container) {
     // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
     if (!options_.time_field || !record.time) record.time = to_millis(prefix->time);
@@ -144,7 +154,7 @@ void RecordBuilder::add_source(const Item& item, Record& record) const {
     if (!prefix->attributes.empty())
       add("attrs", options_.mask ? options_.mask->json(prefix->attributes) : prefix->attributes);
   }
-  for (const Field& field : item.source_fields) add(field.name, field.value);
+  for (const Field& field : item.source_fields) add_first(field);
 }
 
 Result<ParsedRecord> RecordBuilder::parse(const Item& item) const {

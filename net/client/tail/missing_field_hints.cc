@@ -43,6 +43,9 @@ constexpr std::size_t kNameBytesMax = 256;
 
 // Names the most similar field, or else all of them. Empty if there are none.
 std::string other_fields_text(std::string_view name, const Names& others) {
+  // The agent stores the labels of a pod with this prefix.
+  if (const std::string label = fmt::format("label.{}", name); others.contains(label))
+    return fmt::format("; did you mean '{}'?", visible(label));
   const auto nearest = closest_match(name, {others.begin(), others.end()});
   if (nearest) return fmt::format("; did you mean '{}'?", visible(*nearest));
   if (others.empty()) return {};
