@@ -11,13 +11,13 @@
 #include <cstddef>
 #include <filesystem>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
 #include <utility>
 
-#include "cli/agent/agent_monitor.h"
 #include "cli/agent/follow_options.h"
 #include "cli/agent/followed_file.h"
 #include "cli/agent/pod_summary.h"

@@ -166,6 +166,8 @@ Outcome execute_plan(Session& session, const Plan& plan) {
   return ExitCode::kOk;
 }
 
+bool deletes_something(const PlanStep& step) { return !step.after || step.revokes_keys; }
+
 Outcome run_apply(Session& session, const ApplyOptions& options,
                   const std::vector<Definition>& definitions) {
   Terminal& terminal = session.terminal;
@@ -199,8 +201,7 @@ Outcome run_apply(Session& session, const ApplyOptions& options,
         fmt::format("nothing was changed, because {}; if that is intended, add --allow-data-loss{}",
                     risk, options.yes ? "" : " --yes"));
   }
-  const bool deletes = std::ranges::any_of(
-      plan.steps, [](const PlanStep& step) { return !step.after || step.revokes_keys; });
+  const bool deletes = std::ranges::any_of(plan.steps, deletes_something);
   if ((losses > 0 || deletes) && !options.yes) {
     TRY(confirm(terminal, summary, "yes"));
     // The question may have been open for hours, and the answer covers only what was shown.

@@ -90,7 +90,7 @@ Result<std::shared_ptr<void>> serve_probes(std::string_view address, ProbeHandle
   if (colon == std::string_view::npos || port == 0)
     return fail(Errc::kInvalidArgument,
                 fmt::format("'{}' is not IP:PORT or :PORT, as in :7403", address));
-  const auto server = std::make_shared<ProbeServer>();
+  auto server = std::make_shared<ProbeServer>();
   server->handler = std::move(handler);
   try {
     boost::system::error_code no_ipv6;

@@ -250,6 +250,10 @@ bool trims_audit_log(const wire::Request& request, const net::RoutingTable& tabl
   return stream != nullptr && stream->name == kAuditStream;
 }
 
+Permission permission_for(const wire::ReadRequest& read) {
+  return is_position_read(read) ? Permission::kWrite : Permission::kRead;
+}
+
 Result<Requirement> requirement_of(const wire::Request& request, const net::RoutingTable& table) {
   using Body = wire::Request::BodyCase;
   const bool of_shard =
@@ -279,9 +283,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
     case Body::kOffsets:
       return stream_requirement(Permission::kAnyPermission, request, table);
     case Body::kRead:
-      return stream_requirement(
-          is_position_read(request.read()) ? Permission::kWrite : Permission::kRead, request,
-          table);
+      return stream_requirement(permission_for(request.read()), request, table);
     case Body::kAppend:
       return stream_requirement(Permission::kWrite, request, table);
     case Body::kCreateStream:
