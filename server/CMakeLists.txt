@@ -132,6 +132,7 @@ lignum_library(lignum_logql
     logql/logql.cc
     logql/metric_evaluation.cc
     logql/parser_stages.cc
+    logql/planner.cc
     logql/range_aggregation.cc
     logql/range_pushdown.cc
     logql/stages.cc

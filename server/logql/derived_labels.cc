@@ -6,7 +6,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "server/logql/filter.h"
@@ -50,14 +49,13 @@ std::string derived_value(const DerivedLabel& label, std::string_view source) {
 
 }  // namespace
 
-bool rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& needed) {
-  bool found = false;
-  for (LabelFilter& part : filter.parts) found = rewrite_derived_labels(part, needed) || found;
+void rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& needed) {
+  for (LabelFilter& part : filter.parts) rewrite_derived_labels(part, needed);
   const DerivedLabel* const derived = find_derived(filter.label);
-  if (derived == nullptr) return found;
+  if (derived == nullptr) return;
   if (!filter.is_matcher() || filter.label == kSeverityNumberLabel) {
     needed.push_back(filter.label);
-    return true;
+    return;
   }
   // With the source s, a="x" becomes a="x" or (a="" and s="x"). A comparison that accepts a missing
   // label is the reverse: a!="x" and (a!="" or s!="x").
@@ -71,7 +69,6 @@ bool rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& neede
   const LabelFilter fallback{.kind = accepts_missing ? Kind::kAny : Kind::kAll,
                              .parts = {guard, of_source}};
   filter = {.kind = accepts_missing ? Kind::kAll : Kind::kAny, .parts = {filter, fallback}};
-  return true;
 }
 
 bool derive_labels(std::span<const std::string> labels, std::vector<LokiStage>& stages) {
@@ -87,30 +84,17 @@ bool derive_labels(std::span<const std::string> labels, std::vector<LokiStage>& 
       if (!value.empty()) row.labels.set(label.name, std::move(value));
       return true;
     };
-    stages.push_back({.run = run,
-                      .labels = {std::string(label.name), std::string(source)},
-                      .derives_labels = true});
+    stages.push_back({.run = run, .labels = {std::string(label.name), std::string(source)}});
   }
   return found;
 }
 
-void derive_grouped_labels(MetricExpression& expression, std::vector<std::string> outer) {
-  const auto add = [&outer](const LokiGrouping& grouping) {
-    for (const DerivedLabel& label : kDerivedLabels) {
-      if (!grouping.without && grouping.keeps(label.name)) outer.emplace_back(label.name);
-    }
-  };
-  if (auto* const range = std::get_if<RangeAggregation>(&expression.node)) {
-    if (range->by) add(*range->by);
-    derive_labels(outer, range->source.lines.stages);
-  } else if (const auto* const across = std::get_if<VectorAggregation>(&expression.node)) {
-    add(across->by);
-  } else if (const auto* const binary = std::get_if<BinaryOperation>(&expression.node)) {
-    add(binary->matching);
-  } else if (const auto* const replacement = std::get_if<LabelReplacement>(&expression.node)) {
-    add({.labels = {replacement->source}});
+void add_derived_labels(const LokiGrouping& grouping, std::vector<std::string>& labels) {
+  if (grouping.without) return;
+  for (const DerivedLabel& label : kDerivedLabels) {
+    if (grouping.keeps(label.name) && std::ranges::count(labels, label.name) == 0)
+      labels.emplace_back(label.name);
   }
-  for (MetricExpression& operand : expression.operands) derive_grouped_labels(operand, outer);
 }
 
 }  // namespace lignum::server::logql

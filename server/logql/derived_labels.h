@@ -17,14 +17,12 @@ namespace lignum::server::logql {
 
 // Rewrites the string comparisons of `filter` so that they fall back to the stored labels, which
 // keeps them fit for a pushdown. Appends the derived labels of its other comparisons to `needed`.
-// Returns true if the filter names a derived label.
-bool rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& needed);
+void rewrite_derived_labels(LabelFilter& filter, std::vector<std::string>& needed);
 
 // Appends a stage for each derived label among `labels`. Returns true if there was one.
 bool derive_labels(std::span<const std::string> labels, std::vector<LokiStage>& stages);
 
-// Derives the labels by which `expression` groups or matches series. `outer` are those that the
-// enclosing expressions read.
-void derive_grouped_labels(MetricExpression& expression, std::vector<std::string> outer = {});
+// Appends the derived labels that `grouping` names, unless `labels` has them.
+void add_derived_labels(const LokiGrouping& grouping, std::vector<std::string>& labels);
 
 }  // namespace lignum::server::logql

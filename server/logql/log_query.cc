@@ -242,7 +242,7 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
     return add_stream_condition(filter.comparison, filter.text, found_.lines, in_.memory());
   }
   std::vector<std::string> needed;
-  const bool derives = rewrite_derived_labels(filter, needed);
+  rewrite_derived_labels(filter, needed);
   const bool needs_stage = derive_labels(needed, found_.lines.stages);
   found_.filters_labels = found_.filters_labels || needs_stage;
   if (!labels_changed_ && !needs_stage && push_down(filter.pushdown())) return {};
@@ -254,7 +254,6 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
   const auto shared = std::make_shared<const LabelFilter>(std::move(filter));
   LokiStage& stage = found_.lines.stages.emplace_back();
   stage.kind = LokiStage::Kind::kFilter;
-  stage.derives_labels = derives;
   stage.run = [shared](LokiRow& row) { return shared->passes(row.labels); };
   stage.decide = [shared](std::span<const std::string_view> values, double& number) {
     return values.empty() ? shared->passes_number(number) : shared->decide(values);

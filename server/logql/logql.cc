@@ -18,12 +18,12 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/logql/derived_labels.h"
 #include "server/logql/filter.h"
 #include "server/logql/labels.h"
 #include "server/logql/lexer.h"
 #include "server/logql/log_query.h"
 #include "server/logql/metric_expr.h"
+#include "server/logql/planner.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "storage/text/measure.h"
@@ -90,11 +90,6 @@ constexpr std::array<OperatorSyntax, 15> kOperators = {
      {.symbol = "%", .op = Operator::kModulo, .precedence = 5},
      {.symbol = "^", .op = Operator::kPower, .precedence = 6}}};
 
-// The sum over a group of lines is the sum over its parts.
-bool is_additive(Function function) {
-  return function <= Function::kSum && function != Function::kAbsent;
-}
-
 MetricExpression with_operand(MetricExpression expression, MetricExpression operand) {
   expression.operands.push_back(std::move(operand));
   return expression;
@@ -131,7 +126,7 @@ class Parser {
 
   Result<LokiQuery> read_metric_query() {
     TRY_ASSIGN(expression, read_expression(0));
-    derive_grouped_labels(expression);
+    plan_metric(expression);
     LokiQuery query;
     query.metric = std::make_shared<const MetricExpression>(std::move(expression));
     return query;
@@ -309,12 +304,6 @@ class Parser {
     if (by && kind >= Kind::kSort) return in_.refuse(fmt::format("{} takes no grouping", name));
     VectorAggregation aggregation{
         .kind = kind, .by = by.value_or(LokiGrouping{}), .series_max = series_max};
-    // The series within a sum are never built.
-    auto* const inner = std::get_if<RangeAggregation>(&operand.node);
-    if (kind == Kind::kSum && inner != nullptr && !inner->by && is_additive(inner->function)) {
-      inner->by = std::move(aggregation.by);
-      return operand;
-    }
     return with_operand({.node = std::move(aggregation)}, std::move(operand));
   }
 

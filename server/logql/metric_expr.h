@@ -84,10 +84,12 @@ struct RangeAggregation {
   LogRange source;
   // The first argument of quantile_over_time.
   double quantile = 0;
-  // The function's own grouping, or that of an enclosing `sum` that the parser has moved here. If
-  // nullopt, there is one series for each set of labels.
+  // The function's own grouping, or the one that plan_metric() has moved here. If nullopt, there
+  // is one series for each set of labels.
   std::optional<LokiGrouping> by;
-  // A query that consists of only this aggregation, including such a `sum`.
+  // The labels for which plan_metric() has appended stages (derived_labels.h).
+  std::vector<std::string> derived_labels = {};
+  // A query that consists of only this aggregation, as it was written.
   std::string text = {};
 };
 

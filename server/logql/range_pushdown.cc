@@ -16,6 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/logql/block_stages.h"
+#include "server/logql/derived_labels.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_expr.h"
 #include "server/logql/range_aggregation.h"
@@ -35,11 +36,21 @@ constexpr std::string_view kRangeRequestPrefix = "logql ";
 
 constexpr std::size_t kRequestBytesMax = std::size_t{64} << 10;
 
+void write_names(std::span<const std::string> names, query::StateWriter& out) {
+  out.count(names.size());
+  for (const std::string& name : names) out.text(name);
+}
+
+std::vector<std::string> read_names(query::StateReader& in) {
+  std::vector<std::string> names(in.length());
+  for (std::string& name : names) name = in.text().value_or("");
+  return names;
+}
+
 void write_query(std::string_view text, std::span<const std::string> named_streams,
                  query::StateWriter& out) {
   out.text(text);
-  out.count(named_streams.size());
-  for (const std::string& name : named_streams) out.text(name);
+  write_names(named_streams, out);
 }
 
 struct PushedQuery {
@@ -50,8 +61,7 @@ struct PushedQuery {
 // Reads the output of write_query(), which ends the request.
 Result<PushedQuery> read_pushed_query(query::StateReader& in, net::MemoryMeter& memory) {
   const std::string_view text = in.text().value_or("");
-  std::vector<std::string> names(in.length());
-  for (std::string& name : names) name = in.text().value_or("");
+  std::vector<std::string> names = read_names(in);
   in.require(in.at_end());
   TRY(in.check());
   TRY_ASSIGN(parsed, read_logql(text, memory));
@@ -79,12 +89,6 @@ std::span<const LokiStage> rejecting_stages(std::span<const LokiStage> stages) {
   return stages;
 }
 
-// Such stages run only in the handler. A node of version 1.0 would not derive the labels, and
-// RangeAggregation::text may lack the grouping that names them.
-bool has_derived_labels(std::span<const LokiStage> stages) {
-  return std::ranges::any_of(stages, &LokiStage::derives_labels);
-}
-
 }  // namespace
 
 CountBy range_request(const RangeAggregation& aggregation, const std::optional<MetricSteps>& steps,
@@ -96,9 +100,14 @@ CountBy range_request(const RangeAggregation& aggregation, const std::optional<M
     out.integer(to_micros(steps->end));
     out.integer(to_micros(steps->step));
   }
-  // Without a query, the nodes return the records.
-  write_query(has_derived_labels(aggregation.source.lines.stages) ? "" : aggregation.text,
-              named_streams, out);
+  // The text lacks the enclosing expressions, so the nodes cannot repeat this part of the plan.
+  out.flag(aggregation.by.has_value());
+  if (aggregation.by) {
+    write_names(aggregation.by->labels, out);
+    out.flag(aggregation.by->without);
+  }
+  write_names(aggregation.derived_labels, out);
+  write_query(aggregation.text, named_streams, out);
   return {.stages = std::string(kRangeRequestPrefix) + std::string(out.result())};
 }
 
@@ -108,11 +117,16 @@ query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory
   if (!is_range_request(stages) || stages.size() > kRequestBytesMax) return nullptr;
   query::StateReader in(stages.substr(kRangeRequestPrefix.size()));
   const auto steps = in.flag() ? std::optional(read_steps(in)) : std::nullopt;
+  std::optional<LokiGrouping> by;
+  if (in.flag()) by = {.labels = read_names(in), .without = in.flag()};
+  const std::vector<std::string> derived_labels = read_names(in);
   const auto pushed = read_pushed_query(in, memory);
   if (!pushed || !pushed->parsed.metric) return nullptr;
   const auto* const parsed = std::get_if<RangeAggregation>(&pushed->parsed.metric->node);
   if (parsed == nullptr) return nullptr;
   const auto aggregation = std::make_shared<RangeAggregation>(*parsed);
+  aggregation->by = std::move(by);
+  derive_labels(derived_labels, aggregation->source.lines.stages);
   aggregation->source.lines.fall_back_to_fields(pushed->named_streams);
   return [aggregation, steps, &memory] {
     return std::make_unique<RangeSink>(*aggregation, aggregation->source.lines, steps, memory);
@@ -121,7 +135,7 @@ query::SinkFactory range_sinks(std::string_view stages, net::MemoryMeter& memory
 
 std::string line_request(const LokiQuery& lines) {
   const auto rejecting = rejecting_stages(lines.stages);
-  if (rejecting.empty() || has_derived_labels(rejecting)) return {};
+  if (rejecting.empty()) return {};
   query::StateWriter out;
   // A node whose stages compute something else could omit lines that the handler wants.
   out.count(kPipelineStateVersion);

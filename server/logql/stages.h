@@ -71,8 +71,6 @@ struct LokiStage {
   // True if the stage unwraps or compares one number without a unit. `decide` of a comparison then
   // also accepts it in `number`, without `values`.
   bool reads_number = false;
-  // True if the stage sets or compares a label of derived_labels.h.
-  bool derives_labels = false;
   // For kJson. A dot separates the names in a path, which have none themselves.
   Wanted paths = {};
   // For `json` and `logfmt`: the RecordOrigin::format of the records that are parsed already, and

@@ -123,7 +123,9 @@ class RandomLogql {
         return pick({"a", "a", "b", "b", "a_b", "O", "O"});
       case 'O':
         return pick({"a_extracted", "level", "level", "level_", "detected_level", "stream",
-                     "stream_extracted", "a2", "__error__", "__error_details__"});
+                     "stream_extracted", "a2", "__error__", "__error_details__", "D"});
+      case 'D':
+        return pick({"severity_text", "severity_number", "scope_name", "otel_scope_name"});
       case 'F':
         return pick({"N >= 2", "N < 3s", "N=`2`", "N!=`error`", "N=~`[12x]|`", "N=``",
                      "N=ip(`10.0.0.0/8`)", "(F or F)", "(F and F)"});
@@ -164,7 +166,8 @@ class RandomLogql {
         return pick({"sum G (count_over_time(P E [15s]))", "sum G (bytes_over_time(P E [5s]))",
                      "rate(P E [15s] offset 1s)", "sum G (sum_over_time(U))", "max_over_time(U) G",
                      "first_over_time(U) G", "last_over_time(U) G", "stdvar_over_time(U) G",
-                     "quantile_over_time(0.5, U) G", "rate_counter(U)"});
+                     "quantile_over_time(0.5, U) G", "rate_counter(U)", "max G (max_over_time(U))",
+                     "avg G (min_over_time(U) G)"});
     }
   }
 
@@ -286,6 +289,26 @@ TEST(LogqlBlocks, RandomQueriesAgreeWithWholeLines) {
     }
   }
   EXPECT_GT(with_series, 15 * kSeeds);
+}
+
+// The planner does not move a grouping through an operator, and `* 1` changes no value.
+TEST(LogqlBlocks, GroupedExtremesAgreeWithTheirSeries) {
+  constexpr std::uint64_t kSeeds = 40;
+  std::size_t merged = 0;
+  for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
+    RandomLogql random(seed);
+    StoredLines file(random.records());
+    const auto [columns, rows] = must(file.search.select(file.runs));
+    for (int i = 0; i < 50; ++i) {
+      const std::string head =
+          random.expand(i % 2 == 0 ? "max G (max_over_time(U)" : "min G (min_over_time(U)");
+      const LokiQuery planned = must(read_logql(head + ")"));
+      const std::string expected = by_blocks(must(read_logql(head + " * 1)")), *columns, rows);
+      ASSERT_EQ(by_blocks(planned, *columns, rows), expected) << seed << ' ' << head;
+      merged += expected.contains('@') && planned.metric->operands.empty() ? 1 : 0;
+    }
+  }
+  EXPECT_GT(merged, 3 * kSeeds);
 }
 
 // Nearly all bytes are in the member `id`.
