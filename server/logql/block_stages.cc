@@ -27,6 +27,7 @@
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/text/secret_hash.h"
 
 namespace lignum::server::logql {
@@ -56,6 +57,7 @@ struct Input {
   std::string name = {};
   // For kField: the original name, which can decide a collision. It points into the layout.
   std::string_view field = {};
+  // A Slot::id.
   std::size_t slot = 0;
   Slot::Kind type = Slot::Kind::kField;
   // For kCapture: the values of all rows that have reached its stage.
@@ -211,6 +213,11 @@ class Combinations {
   std::uint32_t count_ = 1;
 };
 
+std::span<const Slot> fields_of(const query::RowLayout& layout) {
+  const auto is_field = [](const Slot& slot) { return slot.kind < Slot::Kind::kString; };
+  return {layout.slots.begin(), std::ranges::find_if_not(layout.slots, is_field)};
+}
+
 // Loki strips the spaces around each name, and a path does not tell where its names end.
 bool may_be_padded(std::string_view path) {
   return path.starts_with(' ') || path.ends_with(' ') || path.contains(" .") || path.contains(". ");
@@ -220,13 +227,12 @@ bool may_be_padded(std::string_view path) {
 std::optional<std::vector<Input>> all_members(const query::RowLayout& layout) {
   std::vector<Input> members;
   members.reserve(layout.slots.size());
-  for (std::size_t i = 0; i < layout.slots.size(); ++i) {
-    const Slot& slot = layout.slots[i];
+  for (const Slot& slot : layout.slots) {
     if (slot.kind != Slot::Kind::kString && slot.kind != Slot::Kind::kLiteral) continue;
     if (may_be_padded(slot.name)) return std::nullopt;
     members.push_back({.kind = Input::Kind::kMember,
                        .name = label_name(slot.name),
-                       .slot = i,
+                       .slot = slot.id,
                        .type = slot.kind});
   }
   return members;
@@ -238,11 +244,10 @@ std::optional<std::vector<Input>> wanted_members(const Wanted& paths,
   for (const auto& [label, path] : paths) {
     if (layout.has_dotted_names && path.contains('.')) return std::nullopt;
     Input member{.kind = Input::Kind::kMissingPath, .name = label};
-    for (std::size_t i = 0; i < layout.slots.size(); ++i) {
-      const Slot& slot = layout.slots[i];
+    for (const Slot& slot : layout.slots) {
       if (slot.kind < Slot::Kind::kString || !slot.name.starts_with(path)) continue;
       if (slot.name == path) {
-        member = {.kind = Input::Kind::kPath, .name = label, .slot = i, .type = slot.kind};
+        member = {.kind = Input::Kind::kPath, .name = label, .slot = slot.id, .type = slot.kind};
       } else if (slot.name[path.size()] == '.') {
         // The value is an object, whose text is in no column.
         return std::nullopt;
@@ -320,11 +325,7 @@ class BlockStages::Pass {
 
   // True if the query may depend on this member of a RecordOrigin.
   [[nodiscard]] bool is_read(std::string_view member) const {
-    if (member.empty()) return false;
-    const std::string name = label_name(member);
-    const auto inner = plan_.uses_.lower_bound(name + '_');
-    return plan_.output_.without || plan_.uses_.contains(base_name(name)) ||
-           (inner != plan_.uses_.end() && inner->first.starts_with(name + '_'));
+    return !member.empty() && (plan_.output_.without || plan_.uses_label_of(member));
   }
 
   // True if the remaining stages or the output may depend on the input.
@@ -347,12 +348,11 @@ class BlockStages::Pass {
     add_input({.kind = Input::Kind::kStream, .name = "stream"});
     add_input({.kind = Input::Kind::kLevel, .name = "level"});
     add_input({.kind = Input::Kind::kLevel, .name = "detected_level"});
-    for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
-         ++i) {
+    for (const Slot& slot : fields_of(layout)) {
       add_input({.kind = Input::Kind::kField,
-                 .name = label_name(layout.slots[i].name),
-                 .field = layout.slots[i].name,
-                 .slot = i});
+                 .name = label_name(slot.name),
+                 .field = slot.name,
+                 .slot = slot.id});
     }
     if (!plan_.output_.fields) return;
     for (const std::string& field : *plan_.output_.fields) {
@@ -377,15 +377,14 @@ class BlockStages::Pass {
   // be inputs, because their names differ from row to row. The field is then added to objects_.
   Result<void> add_member_inputs(const query::RowLayout& layout) {
     const auto is_object = [](std::string_view text) { return text.starts_with('{'); };
-    for (std::size_t i = 0; i < layout.slots.size() && layout.slots[i].kind < Slot::Kind::kString;
-         ++i) {
-      std::vector<std::string> names = used_members(layout.slots[i].name);
+    for (const Slot& slot : fields_of(layout)) {
+      std::vector<std::string> names = used_members(slot.name);
       if (names.empty() && !needs_all_labels()) continue;
       TRY(check_names(names.size(), layout));
-      TRY_ASSIGN(outlines, block_.slot_outlines(i, layout.rows));
+      TRY_ASSIGN(outlines, block_.slot_outlines(slot.id, layout.rows));
       if (std::ranges::none_of(outlines.entries, is_object)) continue;
       if (needs_all_labels()) {
-        objects_.push_back(label_name(layout.slots[i].name));
+        objects_.push_back(label_name(slot.name));
         continue;
       }
       for (std::string& name : names)
@@ -778,6 +777,7 @@ BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
     const LokiStage& stage = stages[i];
     for (const std::string& label : stage.labels) use(label, i);
     for (const std::string& member : stage.members) use(member, i);
+    for (const auto& [label, path] : stage.paths) paths_.emplace_back(path);
     if (stage.reads_line || (stage.changes_line && output_.measures_bytes)) line_until_ = i + 1;
     if (stage.kind == LokiStage::Kind::kKeep) keep_until_ = i + 1;
     if (stage.kind == LokiStage::Kind::kUnwrap) unwrap_until_ = i + 1;
@@ -788,6 +788,23 @@ BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
   for (const std::string& label : output_.labels) use(label, stages.size());
 }
 
+bool BlockStages::uses_label_of(std::string_view field) const {
+  const std::string name = label_name(field);
+  const auto inner = uses_.lower_bound(name + '_');
+  return uses_.contains(base_name(name)) ||
+         (inner != uses_.end() && inner->first.starts_with(name + '_'));
+}
+
+bool BlockStages::needs_slot(std::string_view name) const {
+  if ((output_.without && keep_until_ == 0) || uses_label_of(name) || may_be_padded(name) ||
+      label_name(name) == kOtherLevel)
+    return true;
+  // A query can have thousands of paths.
+  if (!query::may_continue(paths_.size())) return false;
+  return std::ranges::any_of(paths_,
+                             [name](std::string_view path) { return name.starts_with(path); });
+}
+
 Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
                                                         query::Selection rows,
                                                         Visitor visit) const {
@@ -795,7 +812,9 @@ Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
   TRY(block.arena().reserve(rows.back() * sizeof(Line)));
   std::vector<Line> lines(std::size_t{rows.back()} + 1);
   const query::RowLayout all{.rows = rows, .slots = {}};
-  TRY_ASSIGN(layouts, output_.fields ? std::span(&all, 1) : block.layouts(rows));
+  TRY_ASSIGN(layouts, output_.fields ? std::span(&all, 1)
+                                     : block.partial_layouts(
+                                           rows, std::bind_front(&BlockStages::needs_slot, this)));
   for (const query::RowLayout& layout : layouts) TRY(Pass(*this, block, lines, visit).run(layout));
   TRY(query::check_work(0));
   return lines;

@@ -12,6 +12,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/wire/memory_meter.h"
@@ -62,11 +63,18 @@ class BlockStages {
  private:
   class Pass;
 
+  // True if the query names the label of this field or member, or that of something inside it.
+  [[nodiscard]] bool uses_label_of(std::string_view field) const;
+  // False if a Pass does the same whether or not its layout has a slot of this name.
+  [[nodiscard]] bool needs_slot(std::string_view name) const;
+
   const std::span<const LokiStage> stages_;
   const Output output_;
   net::MemoryMeter& scratch_;
   // The output counts as a stage after the last one.
   LabelUses uses_;
+  // The paths of all `json a="b"`.
+  std::vector<std::string_view> paths_;
   // For each of these, the number of stages up to and including the last such stage, or 0.
   std::size_t line_until_ = 0;
   std::size_t keep_until_ = 0;

@@ -1,6 +1,8 @@
 #include "storage/columns/search/column_rows.h"
 
 #include <algorithm>
+#include <boost/container_hash/hash.hpp>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <numeric>
@@ -8,6 +10,7 @@
 #include <ranges>
 #include <span>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -37,6 +40,7 @@
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/text/encoding.h"
+#include "storage/text/secret_hash.h"
 
 namespace lignum::columns {
 
@@ -77,13 +81,10 @@ RowLayout::Slot layout_slot(const Slot& slot) {
           .name = slot.name};
 }
 
-Result<std::span<const RowLayout::Slot>> layout_slots(const Shape& shape, query::Arena& arena) {
-  TRY_ASSIGN(slots, arena.allocate<RowLayout::Slot>(shape.slots.size()));
-  std::size_t count = 0;
-  for (const Slot& slot : shape.slots) {
-    if (is_in_layout(slot)) slots[count++] = layout_slot(slot);
-  }
-  return slots.first(count);
+// Returns RowLayout::Slot::id. A column holds several slots of a shape if a name is repeated, or if
+// the file has run out of columns. `earlier` counts those that precede this one.
+std::size_t slot_id(const Slot& slot, std::size_t earlier) {
+  return earlier * kColumnsMax + slot.column;
 }
 
 // Returns origin_of() for the records of a shape.
@@ -110,6 +111,83 @@ bool has_one_layout(const BlockReader& block) {
   }
   return !block.header().shapes.empty();
 }
+
+// Numbers the distinct layouts of some shapes.
+class LayoutTable {
+ public:
+  // The arguments must outlive this object, and `arena` also its layouts.
+  LayoutTable(query::Arena& arena, query::RowBlock::NameFilter is_wanted)
+      : arena_(arena), is_wanted_(is_wanted) {}
+
+  // Returns the position in layouts(). Call it at most once for each shape.
+  Result<std::uint32_t> add(const Shape& shape, RowLayout::Message message) {
+    TRY(query::check_work(shape.slots.size() * sizeof(Slot)));
+    list_slots(shape);
+    RowLayout layout{.rows = {},
+                     .slots = slots_,
+                     .message = message,
+                     .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name),
+                     .origin = shape_origin(shape)};
+    if (const auto known = numbers_.find(layout); known != numbers_.end()) return known->second;
+    TRY(arena_.reserve(4 * sizeof layout));
+    TRY_ASSIGN(slots, query::copy_to(arena_, slots_));
+    layout.slots = slots;
+    const auto number = static_cast<std::uint32_t>(layouts_.size());
+    numbers_.emplace(layouts_.emplace_back(layout), number);
+    return number;
+  }
+
+  // Their `rows` are empty.
+  [[nodiscard]] std::vector<RowLayout>& layouts() { return layouts_; }
+
+ private:
+  // The hash and the equality of layouts, without their rows.
+  struct Identity {
+    std::size_t operator()(const RowLayout& layout) const {
+      std::size_t hash = SecretHash()(layout.origin);
+      for (const RowLayout::Slot& slot : layout.slots) {
+        boost::hash_combine(hash, slot.id);
+        boost::hash_combine(hash, slot.kind);
+        boost::hash_combine(hash, SecretHash()(slot.name));
+      }
+      return hash;
+    }
+    bool operator()(const RowLayout& left, const RowLayout& right) const {
+      return std::tie(left.message, left.has_dotted_names, left.origin) ==
+                 std::tie(right.message, right.has_dotted_names, right.origin) &&
+             std::ranges::equal(left.slots, right.slots);
+    }
+  };
+  struct ColumnUse {
+    // The name of the column's latest slot, and the filter's answer for it.
+    std::optional<std::string_view> name = std::nullopt;
+    bool is_wanted = false;
+    // The shape of that slot, and how many of its slots the column had before.
+    const Shape* shape = nullptr;
+    std::size_t earlier = 0;
+  };
+
+  void list_slots(const Shape& shape) {
+    slots_.clear();
+    for (const Slot& stored : shape.slots) {
+      if (!is_in_layout(stored)) continue;
+      RowLayout::Slot slot = layout_slot(stored);
+      ColumnUse& use = columns_[stored.column];
+      use.earlier = std::exchange(use.shape, &shape) == &shape ? use.earlier + 1 : 0;
+      if (std::exchange(use.name, slot.name) != slot.name) use.is_wanted = is_wanted_(slot.name);
+      slot.id = slot_id(stored, use.earlier);
+      if (use.is_wanted) slots_.push_back(slot);
+    }
+  }
+
+  query::Arena& arena_;
+  const query::RowBlock::NameFilter is_wanted_;
+  boost::unordered_flat_map<std::uint16_t, ColumnUse> columns_;
+  boost::unordered_flat_map<RowLayout, std::uint32_t, Identity, Identity> numbers_;
+  std::vector<RowLayout> layouts_;
+  // A buffer for one shape.
+  std::vector<RowLayout::Slot> slots_;
+};
 
 }  // namespace
 
@@ -327,45 +405,46 @@ RowLayout::Message ColumnRows::message_of(const Shape& shape) {
                                           : RowLayout::Message::kText;
 }
 
-Result<RowLayout> ColumnRows::layout_of(const Shape& shape, Selection rows) {
-  TRY_ASSIGN(slots, layout_slots(shape, arena()));
-  return RowLayout{.rows = rows,
-                   .slots = slots,
-                   .message = message_of(shape),
-                   .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name),
-                   .origin = shape_origin(shape)};
-}
-
-Result<std::span<const RowLayout>> ColumnRows::layouts(Selection rows) {
+Result<std::span<const RowLayout>> ColumnRows::partial_layouts(Selection rows,
+                                                               NameFilter is_wanted) {
   BlockReader& block = values_.block();
+  LayoutTable table(arena(), is_wanted);
+  std::vector<RowLayout>& layouts = table.layouts();
   TRY_ASSIGN(sorted, arena().allocate<Row>(rows.size()));
   if (!rows.empty() && has_one_layout(block)) {
     std::ranges::copy(rows, sorted.begin());
-    TRY_ASSIGN(layout, layout_of(block.shape(0), sorted));
-    return query::copy_to(arena(), std::vector{layout});
+    TRY(table.add(block.shape(0), message_of(block.shape(0))));
+    layouts.front().rows = sorted;
+    return query::copy_to(arena(), layouts);
   }
   TRY_ASSIGN(shapes, block.row_shapes());
-  // A counting sort. These are first the sizes, and then the next position for each shape.
-  std::vector<std::uint32_t> next(block.header().shapes.size());
-  for (const Row row : rows) ++next[shapes[row]];
-  TRY_ASSIGN(layouts, arena().allocate<RowLayout>(std::min(rows.size(), next.size())));
-  std::size_t count = 0;
-  std::uint32_t position = 0;
-  for (std::size_t shape = 0; shape < next.size(); ++shape) {
-    if (next[shape] == 0) continue;
-    TRY_ASSIGN(layout, layout_of(block.shape(shape), sorted.subspan(position, next[shape])));
-    layouts[count++] = layout;
-    next[shape] = std::exchange(position, position + next[shape]);
+  std::vector<std::uint32_t> uses(block.header().shapes.size());
+  for (const Row row : rows) ++uses[shapes[row]];
+  // A counting sort. These are first the sizes, and then the next position for each layout.
+  std::vector<std::uint32_t> next;
+  std::vector<std::uint32_t> layout_numbers(uses.size());
+  for (std::size_t shape = 0; shape < uses.size(); ++shape) {
+    if (uses[shape] == 0) continue;
+    TRY_ASSIGN(number, table.add(block.shape(shape), message_of(block.shape(shape))));
+    layout_numbers[shape] = number;
+    next.resize(layouts.size());
+    next[number] += uses[shape];
   }
-  for (const Row row : rows) sorted[next[shapes[row]]++] = row;
-  return layouts.first(count);
+  for (std::uint32_t number = 0, position = 0; number < next.size(); ++number) {
+    layouts[number].rows = sorted.subspan(position, next[number]);
+    next[number] = std::exchange(position, position + next[number]);
+  }
+  for (const Row row : rows) sorted[next[layout_numbers[shapes[row]]]++] = row;
+  return query::copy_to(arena(), layouts);
 }
 
 Result<std::vector<CellGroup>> ColumnRows::locate_slot(std::size_t slot, Selection rows) {
-  const auto add_slot = [slot](const Shape& shape, std::vector<FieldSource>& out) {
-    std::size_t number = 0;
+  const std::size_t column = slot % kColumnsMax;
+  const auto add_slot = [slot, column](const Shape& shape, std::vector<FieldSource>& out) {
+    std::size_t earlier = 0;
     for (const Slot& each : shape.slots) {
-      if (is_in_layout(each) && number++ == slot) out.push_back({.slot = &each});
+      if (each.column == column && is_in_layout(each) && slot_id(each, earlier++) == slot)
+        out.push_back({.slot = &each});
     }
   };
   return values_.locate(rows, add_slot);

@@ -68,7 +68,11 @@ class ColumnRows final : public query::RowBlock {
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override;
   Result<query::Vector> streams(Selection rows) override { return stream_names(rows, arena()); }
   Result<std::span<const query::RowPosition>> positions(Selection rows) override;
-  Result<std::span<const query::RowLayout>> layouts(Selection rows) override;
+  Result<std::span<const query::RowLayout>> layouts(Selection rows) override {
+    return partial_layouts(rows, [](std::string_view /*name*/) { return true; });
+  }
+  Result<std::span<const query::RowLayout>> partial_layouts(Selection rows,
+                                                            NameFilter is_wanted) override;
   Result<query::Vector> slot_text(std::size_t slot, Selection rows) override {
     return slot_values(slot, rows, Sampling::kNone);
   }
@@ -99,7 +103,6 @@ class ColumnRows final : public query::RowBlock {
   [[nodiscard]] Result<query::Vector> slot_values(std::size_t slot, Selection rows,
                                                   Sampling sampling);
   [[nodiscard]] query::RowLayout::Message message_of(const Shape& shape);
-  [[nodiscard]] Result<query::RowLayout> layout_of(const Shape& shape, Selection rows);
 
   BlockValues values_;
   BlockFilter filter_;

@@ -245,10 +245,12 @@ Result<std::span<const RowLayout>> RecordRows::layouts(Selection rows) {
   for (const auto& [example, members] : groups) {
     TRY_ASSIGN(selection, copy_to(arena_, members));
     TRY_ASSIGN(slots, arena_.allocate<Slot>(example->fields.size()));
-    std::ranges::transform(example->fields, slots.begin(), [](const FieldView& field) {
-      return Slot{.kind = field.null_value ? Slot::Kind::kNullField : Slot::Kind::kField,
-                  .name = field.name};
-    });
+    for (std::size_t i = 0; i < slots.size(); ++i) {
+      const FieldView& field = example->fields[i];
+      slots[i] = {.kind = field.null_value ? Slot::Kind::kNullField : Slot::Kind::kField,
+                  .name = field.name,
+                  .id = i};
+    }
     found.push_back({.rows = selection,
                      .slots = slots,
                      .message = message_kind(*example),

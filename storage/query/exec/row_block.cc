@@ -122,8 +122,7 @@ Result<Vector> RowBlock::cells(std::string_view name, Selection rows) {
     }
     const auto slot = std::ranges::find(layout.slots, name, &Slot::name);
     if (slot == layout.slots.end() || slot->kind > Slot::Kind::kNullField) continue;
-    TRY_ASSIGN(values,
-               slot_text(static_cast<std::size_t>(slot - layout.slots.begin()), layout.rows));
+    TRY_ASSIGN(values, slot_text(slot->id, layout.rows));
     all.insert(layout.rows, values);
   }
   return all.finish(arena());

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
@@ -52,6 +53,10 @@ struct RowLayout {
     Kind kind = Kind::kField;
     // The name of a field, or the path of a member with dots between its parts.
     std::string_view name;
+    // Identifies the slot for RowBlock::slot_text(), among those of its rows.
+    std::size_t id = 0;
+
+    friend bool operator==(const Slot&, const Slot&) = default;
   };
   enum class Message : std::uint8_t {
     kText,     // not a JSON object
@@ -123,7 +128,14 @@ class RowBlock {
 
   // Divides the rows by their layout.
   [[nodiscard]] virtual Result<std::span<const RowLayout>> layouts(Selection rows) = 0;
-  // Returns the stored text of RowLayout::slots[slot]. All `rows` must have the same layout.
+  // Like layouts(), but may omit the slots whose names `is_wanted` rejects, and join the layouts
+  // that are then equal. Hundreds of kinds of lines often agree in the few names that a query uses.
+  using NameFilter = FunctionRef<bool(std::string_view)>;
+  [[nodiscard]] virtual Result<std::span<const RowLayout>> partial_layouts(
+      Selection rows, NameFilter /*is_wanted*/) {
+    return layouts(rows);
+  }
+  // Returns the stored text of the slot with this Slot::id. All `rows` must have the same layout.
   [[nodiscard]] virtual Result<Vector> slot_text(std::size_t slot, Selection rows) = 0;
   // Returns the number that each slot_text() spells with digits, a minus and a decimal point. An
   // element is 0 if only the text can tell, and the result may be empty instead of all 0.

@@ -65,9 +65,9 @@ struct Parsed {
   }
 
   [[nodiscard]] bool is_split() const { return !slots.empty(); }
-  [[nodiscard]] std::size_t slot_of(const FieldView* member) const {
-    return slots.size() - output.fields.size() +
-           static_cast<std::size_t>(member - output.fields.data());
+  [[nodiscard]] const LayoutSlot& slot_of(const FieldView* member) const {
+    return slots[slots.size() - output.fields.size() +
+                 static_cast<std::size_t>(member - output.fields.data())];
   }
 
   [[nodiscard]] bool changes(std::string_view name) const {
@@ -260,14 +260,14 @@ class ParsedRows final : public MappedRows {
     for (const auto& [parsed, part] : split_rows(rows)) {
       const FieldView* const member = pick(*parsed);
       if (member == nullptr) continue;
-      const std::size_t slot = parsed->slot_of(member);
-      const auto decode = [this, kind = parsed->slots[slot].kind](
-                              std::string_view value) -> Result<std::string_view> {
+      const LayoutSlot& slot = parsed->slot_of(member);
+      const auto decode = [this,
+                           kind = slot.kind](std::string_view value) -> Result<std::string_view> {
         if (kind != LayoutSlot::Kind::kString || !value.contains('\\')) return value;
         std::string buffer;
         return arena().copy(unescaped(value, buffer));
       };
-      TRY_ASSIGN(stored, (input().*read)(slot, part));
+      TRY_ASSIGN(stored, (input().*read)(slot.id, part));
       TRY_ASSIGN(values, map_entries(arena(), stored, decode));
       all.insert(part, values);
     }
@@ -477,9 +477,9 @@ class ParsedRows final : public MappedRows {
   Result<void> find_in_members(Selection rows, Wanted is_wanted, Holds holds, RowSet& found) {
     for (const auto& [parsed, part] : split_rows(rows)) {
       for (const FieldView& member : parsed->output.fields) {
-        const std::size_t slot = parsed->slot_of(&member);
-        if (parsed->slots[slot].kind == LayoutSlot::Kind::kLiteral || !is_wanted(member)) continue;
-        TRY(find_in_slot(slot, part, std::bind_front(holds, member), found));
+        const LayoutSlot& slot = parsed->slot_of(&member);
+        if (slot.kind == LayoutSlot::Kind::kLiteral || !is_wanted(member)) continue;
+        TRY(find_in_slot(slot.id, part, std::bind_front(holds, member), found));
       }
     }
     return {};

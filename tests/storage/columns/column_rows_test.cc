@@ -175,13 +175,12 @@ std::vector<SlotValues> slots_of_rows(query::RowBlock& block, const RowLayout& l
     return text;
   };
   std::vector<SlotValues> rows(layout.rows.size());
-  for (std::size_t slot = 0; slot < layout.slots.size(); ++slot) {
-    const query::Vector text = must(block.slot_text(slot, layout.rows));
-    const query::Vector outlines = must(block.slot_outlines(slot, layout.rows));
-    const query::Vector samples = must(block.slot_samples(slot, layout.rows));
+  for (const RowLayout::Slot& slot : layout.slots) {
+    const query::Vector text = must(block.slot_text(slot.id, layout.rows));
+    const query::Vector outlines = must(block.slot_outlines(slot.id, layout.rows));
+    const query::Vector samples = must(block.slot_samples(slot.id, layout.rows));
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      rows[i].emplace_back(layout.slots[slot].kind, layout.slots[slot].name,
-                           text[i].value_or("absent"));
+      rows[i].emplace_back(slot.kind, slot.name, text[i].value_or("absent"));
       EXPECT_EQ(outline(outlines[i]), outline(text[i]));
       EXPECT_EQ(mask_of_value(samples[i]), mask_of_value(text[i]));
     }
@@ -203,6 +202,30 @@ TEST(ColumnRows, LayoutsAgreeWithTheRecords) {
     std::ranges::sort(covered);
     EXPECT_EQ(covered, selected.rows);
   });
+}
+
+TEST(ColumnRows, PartialLayoutsHaveExactlyTheWantedSlots) {
+  std::size_t joined = 0;
+  each_random_selection([&](const SelectedRows& selected, RandomRecords& /*records*/) {
+    const auto is_wanted = [](std::string_view name) { return name.size() % 3 == 1; };
+    const auto layouts = must(selected.block.partial_layouts(selected.rows, is_wanted));
+    std::vector<query::Row> covered;
+    for (const RowLayout& layout : layouts) {
+      EXPECT_TRUE(std::ranges::is_sorted(layout.rows));
+      const std::vector<SlotValues> slots = slots_of_rows(selected.block, layout);
+      for (std::size_t i = 0; i < slots.size(); ++i) {
+        covered.push_back(layout.rows[i]);
+        SlotValues wanted =
+            slots_of_record(must(selected.block.record(layout.rows[i])), layout.message);
+        std::erase_if(wanted, [&](const auto& slot) { return !is_wanted(std::get<1>(slot)); });
+        ASSERT_EQ(slots[i], wanted);
+      }
+    }
+    std::ranges::sort(covered);
+    EXPECT_EQ(covered, selected.rows);
+    joined += must(selected.block.layouts(selected.rows)).size() - layouts.size();
+  });
+  EXPECT_GT(joined, 0U);
 }
 
 // Returns a pipeline that nodes can run. It may have a syntax error.
