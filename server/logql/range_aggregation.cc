@@ -20,6 +20,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/logql/block_stages.h"
@@ -454,6 +455,17 @@ Result<void> RangeSamples::merge_state(std::string_view state) {
   }
   for (std::size_t left = in.length(); left > 0; --left) TRY(merge_slice(in, series));
   in.require(in.at_end());
+  return in.check();
+}
+
+Result<void> each_series(std::string_view state, FunctionRef<void(SeriesLabels)> visit) {
+  if (state.empty()) return {};
+  query::StateReader in(state);
+  for (std::size_t left = in.length(); left > 0 && in.check(); --left) {
+    TRY_ASSIGN(labels, decode_series(in.text().value_or("")));
+    TRY(MetricArena::pace(labels.size() + 1));
+    visit(std::move(labels));
+  }
   return in.check();
 }
 

@@ -24,6 +24,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/logql/block_stages.h"
@@ -236,6 +237,11 @@ class RangeSamples {
   std::vector<const FieldView*> retained_;
   query::StateWriter encoded_;
 };
+
+// Passes the labels of each series in a RangeSamples::state() to `visit`. Fails with kProtocol if
+// they are malformed.
+[[nodiscard]] Result<void> each_series(std::string_view state,
+                                       FunctionRef<void(SeriesLabels)> visit);
 
 // Computes the samples from blocks of rows. add() also fails like RangeSamples::add(), but only
 // that method can tell which line has an error.

@@ -18,6 +18,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "net/client/client.h"
@@ -36,7 +37,11 @@
 #include "server/logql/lexer.h"
 #include "server/logql/logql.h"
 #include "server/logql/metric_evaluation.h"
+#include "server/logql/metric_expr.h"
+#include "server/logql/range_aggregation.h"
+#include "server/logql/range_pushdown.h"
 #include "server/logql/stages.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/count_aggregation.h"
@@ -111,8 +116,12 @@ void keep_first(LokiReader& reader, std::optional<std::uint64_t> limit, std::uin
 
 // Every line has a detected_level, and Loki does not list it among the labels of streams. An
 // agent's position differs in every line, and so selects nothing useful.
+bool is_indexed(std::string_view name) {
+  return name != "detected_level" && name != kPositionField;
+}
+
 bool is_indexed(const logql::LokiLabel& label) {
-  return !label.value.empty() && label.name != "detected_level" && label.name != kPositionField;
+  return !label.value.empty() && is_indexed(label.name);
 }
 
 // ---------------------------------------------------------------- lines by label values
@@ -366,16 +375,13 @@ class LabelSets {
   explicit LabelSets(LokiReader& reader) : reader_(reader) {}
 
   Result<void> add(const Scope& scope) {
-    return scan(reader_, scope, [this](const LokiLine& line) {
-      Labels labels;
-      for (const logql::LokiLabel& label : line.row.labels.all()) {
-        if (is_indexed(label)) labels.emplace(label.name, label.value);
-      }
-      streams_.emplace(line.row.labels.get("stream"));
-      insert(std::move(labels));
-      // Each call halves the largest number of values.
-      for (bool shrinks = true; shrinks && is_too_large();) shrinks = leave_out_widest();
-    });
+    // A stage may fail on a line, which would fail an aggregation.
+    if (!scope.query.stages.empty())
+      return scan(reader_, scope, [this](const LokiLine& line) { add_line(line); });
+    while (true) {
+      TRY_ASSIGN(is_complete, group_on_nodes(scope));
+      if (is_complete) return {};
+    }
   }
 
   [[nodiscard]] const std::set<Labels>& all() const { return sets_; }
@@ -389,6 +395,65 @@ class LabelSets {
   }
 
  private:
+  // Limits the warnings, and the repetitions of group_on_nodes().
+  static constexpr std::size_t kNamedMax = 20;
+
+  // The label sets are the series of a count without `by`, for which the nodes read no message.
+  // Returns false once a further label is left out: it is cheaper to ask again without that label
+  // than to receive a set for each of its values.
+  Result<bool> group_on_nodes(const Scope& scope) {
+    const std::size_t known = left_out_.size();
+    const logql::RangeAggregation count{
+        .source = {},
+        .by = logql::LokiGrouping{.labels = {left_out_.begin(), left_out_.end()}, .without = true},
+        .text = fmt::format("count_over_time({}\n[1s])",
+                            scope.query.text.empty() ? "{}" : scope.query.text)};
+    bool is_outdated = false;
+    const Result<void> done = reader_.aggregate(
+        scope.query, event_times_of(scope.range),
+        logql::range_request(count, std::nullopt, scope.query.named_streams),
+        [&](const Tail::Item& item) -> Result<void> {
+          TRY(add_item(scope, item));
+          is_outdated = left_out_.size() > known && left_out_.size() <= kNamedMax;
+          return is_outdated ? fail(Errc::kCancelled, "a label was left out") : Result<void>();
+        });
+    TRY(is_outdated ? reader_.memory().check() : done);
+    return !is_outdated;
+  }
+
+  Result<void> add_item(const Scope& scope, const Tail::Item& item) {
+    if (const auto* const record = std::get_if<ReadRecord>(&item)) {
+      if (const auto line = loki_line(scope.query, *record, reader_.memory())) add_line(*line);
+    }
+    const auto* const counts = std::get_if<Counts>(&item);
+    if (counts == nullptr) return {};
+    return logql::each_series(counts->state, [this](logql::SeriesLabels series) {
+      Labels labels;
+      for (auto& [name, value] : series) {
+        if (is_indexed(name)) labels.emplace(std::move(name), std::move(value));
+      }
+      add_set(std::move(labels));
+    });
+  }
+
+  void add_line(const LokiLine& line) {
+    Labels labels;
+    for (const logql::LokiLabel& label : line.row.labels.all()) {
+      if (is_indexed(label)) labels.emplace(label.name, label.value);
+    }
+    add_set(std::move(labels));
+  }
+
+  void add_set(Labels labels) {
+    // The reader ends the request after a refusal.
+    if (!reader_.memory().check()) return;
+    if (const auto stream = labels.find("stream"); stream != labels.end())
+      streams_.insert(stream->second);
+    insert(std::move(labels));
+    // Each call halves the largest number of values.
+    for (bool shrinks = true; shrinks && is_too_large();) shrinks = leave_out_widest();
+  }
+
   [[nodiscard]] bool is_too_large() const {
     return sets_.size() > kLabelSetsMax + streams_.size() ||
            bytes_ > std::min(kLabelBytesMax, reader_.memory().limit() / 8);
@@ -409,7 +474,6 @@ class LabelSets {
 
   // Returns false if only the label `stream` is left, or if the query must stop.
   bool leave_out_widest() {
-    constexpr std::size_t kNamedMax = 20;
     // This rebuilds all sets, and crafted records can cause that every few lines.
     if (!query::may_continue(bytes_)) return false;
     auto candidates = values();

@@ -381,7 +381,7 @@ def check_limits_of_counts(node, loki):
     query = {"query": '{stream="many"}', **HOUR}
     expect("the newest lines", [at for at, _ in loki.lines(**query)], [T0 + n * MS // 10 for n in range(99_901, 100_001)])
     expect("values", len(warned(loki.get("label/id/values", **query), "limited to 100000 values")["data"]), 100_000)
-    series = warned(warned(loki.get("series", **query), "newest 100000 lines"), "the label id is left out")
+    series = warned(loki.get("series", **query), "the label id is left out")
     expect("series", series["data"], [{"app": "many", "few": few, "service_name": "many", "stream": "many"} for few in "01"])
     stats = warned(loki.get("index/stats", **query), "estimated")
     expect("stats", (stats["entries"], stats["bytes"]), (100_001, 400_004))
