@@ -28,7 +28,7 @@ def print_row(title, numbers, remark=""):
 
 
 def compare(servers, title, questions, rounds):
-    """Returns true if the answers agree."""
+    """Returns whether the answers agree, and the milliseconds of each server."""
     times, answers = {server: [] for server in servers}, {}
     for _ in range(1 + rounds):
         for server in servers:
@@ -37,9 +37,17 @@ def compare(servers, title, questions, rounds):
             times[server].append(server.cpu_seconds() - before)
             answers[server.name] = [sorted(numbers) for question, numbers in replies if question.exact]
     agree = all(answer == answers["Lignum"] for answer in answers.values())
-    print_row(title, [1000 * statistics.median(times[server][1:]) for server in servers],
+    medians = [1000 * statistics.median(times[server][1:]) for server in servers]
+    print_row(title, medians,
               "" if agree else f"  DIFFERENT: {({name: str(answer)[:70] for name, answer in answers.items()})}")
-    return agree
+    return agree, medians
+
+
+def print_ratios(title, rows):
+    """Prints the geometric mean of Lignum's time divided by that of each server."""
+    if rows:
+        means = [statistics.geometric_mean(row[0] / row[column] for row in rows) for column in range(len(rows[0]))]
+        print(f"{title:<34}" + "".join(f"{mean:>14.2f}" for mean in means), flush=True)
 
 
 def prepare_input(directory, options):
@@ -49,7 +57,8 @@ def prepare_input(directory, options):
     begin = end - options.days * search_data.DAY
     shape = options.records, options.streams, begin, end
     if not end_file.exists():
-        records = search_data.text_log(*shape, options.text) if options.text else search_data.service_log(*shape)
+        generate = search_data.service_log if options.flat else search_data.irregular_log
+        records = search_data.text_log(*shape, options.text) if options.text else generate(*shape)
         with open(directory / "input", "w") as out:
             out.writelines(json.dumps(record, separators=(",", ":")) + "\n" for record in records)
         end_file.write_text(str(end))
@@ -93,6 +102,7 @@ def parse_options():
     parser.add_argument("--streams", type=int, default=1, help="the number of streams")
     parser.add_argument("--days", type=int, default=1, help="the time that the records cover")
     parser.add_argument("--text", nargs="+", type=pathlib.Path, help="repeat these log files, such as Loghub's samples")
+    parser.add_argument("--flat", action="store_true", help="give all records the same members, and nest none")
     parser.add_argument("--as-lines", action="store_true", help="push the JSON as lines of Loki, instead of as fields")
     parser.add_argument("--rate", type=float, default=float("inf"), help="ingest this many MB per second")
     parser.add_argument("--only", default="", help="ask the questions whose title has this regular expression")
@@ -113,12 +123,15 @@ def main():
             servers.append(server)
         print(f"{'CPU milliseconds':<34}" + "".join(f"{server.name:>14}" for server in servers))
         print_row("ingest and compress, seconds", [ingest(server, directory / "input", options) for server in servers])
-        agreed = [compare(servers, title, asked if isinstance(asked, list) else [asked], options.rounds)
-                  for title, asked in questions.items() if re.search(options.only, title)]
+        results = {title: compare(servers, title, asked if isinstance(asked, list) else [asked], options.rounds)
+                   for title, asked in questions.items() if re.search(options.only, title)}
+        for kind, is_panel in ("general", False), ("panels", True):
+            print_ratios(f"Lignum / each, {kind}",
+                         [times for title, (_, times) in results.items() if title.startswith("panel") == is_panel])
         print_row("peak memory, MiB", [server.peak_memory() for server in servers])
         print_row(f"disk for {(directory / 'input').stat().st_size >> 20} MiB, MiB",
                   [bytes_in(server.directory) / 2**20 for server in servers])
-    return 0 if all(agreed) else 1
+    return 0 if all(agree for agree, _ in results.values()) else 1
 
 
 if __name__ == "__main__":

@@ -11,6 +11,9 @@ AGENTS = ["Mozilla/5.0 (X11; Linux x86_64) Firefox/128.0", "curl/8.5.0", "okhttp
           "Mozilla/5.0 (iPhone; CPU iPhone OS 17_5) Safari/604.1"]
 MESSAGES = ["request completed", "cache miss for item:{}, loading from database", "calling upstream service",
             "request received", "query finished with {} rows", "response written"]
+OPTIONAL = [f"{thing}_{part}" for thing in ["order", "cart", "db", "cache", "queue", "retry"]
+            for part in ["id", "count", "ms", "size"]]
+CUSTOMERS = ["Smith", "Tanaka", "Okafor", "Miller", "Müller", "García", "Nguyễn"]
 DAY = 86400
 
 
@@ -48,6 +51,30 @@ def service_log(records, streams, begin, end):
                "span_id": f"{draw.getrandbits(64):016x}", "method": "GET" if luck > 0.3 else "POST",
                "status": status, "duration_ms": int(draw.lognormvariate(3, 1)),
                "bytes": draw.randrange(100_000), "load": draw.randrange(400) / 100, **trace[1]}
+
+
+def irregular_log(records, streams, begin, end):
+    """Adds to service_log() what real programs write: 300 kinds of lines, nested objects, and escapes."""
+    draw = random.Random(2)
+    # Each logging statement has members of its own.
+    statements = [draw.sample(OPTIONAL, draw.randrange(5)) for _ in range(300)]
+    for record in service_log(records, streams, begin, end):
+        # Some statements are much more frequent than others.
+        statement = int(len(statements) * draw.random() ** 2)
+        record |= {name: draw.randrange(1000) for name in statements[statement]}
+        record["http"] = {"version": "1.1", "response": {"status_code": record["status"], "ms": record["duration_ms"]}}
+        library = statement % 4
+        if library == 0:  # pino
+            record["req"] = {"id": draw.randrange(10**6), "headers": {"host": "shop.example.com", "accept": "*/*"}}
+        elif library == 1:  # zap
+            record["caller"] = f"handlers/{record['service']}.go:{statement}"
+            if record["level"] == "error":
+                record["stacktrace"] = f"main.handle\n\t/src/{record['caller']}\nnet/http.serve\n\t/go/server.go:2092"
+        elif library == 2:  # Python, whose json.dumps() escapes every accent
+            record |= {"logger": f"shop.{record['service']}", "customer": draw.choice(CUSTOMERS)}
+        else:  # Filebeat
+            record |= {"ecs": {"version": "8.0.0"}, "agent": {"name": record["host"], "type": "filebeat"}}
+        yield record
 
 
 def text_log(records, streams, begin, end, files):

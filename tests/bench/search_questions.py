@@ -1,6 +1,7 @@
 """The questions of search_bench.py, each in the languages of Lignum, VictoriaLogs and ClickHouse."""
 
 import collections
+import functools
 
 from search_data import rfc3339
 
@@ -81,14 +82,62 @@ def text_questions(end):
     }
 
 
+def logql_in(begin, end, query, step):
+    # A range of LogQL includes its end, whereas an interval of the others includes its start.
+    return "logql", {"query": query, "start": (begin + step) * 10**9 - 10**6, "end": end * 10**9 - 10**6, "step": step}
+
+
+def nested_questions():
+    return {
+        "a nested field: filter": count_of("http.response.status_code>=500", "http.response.status_code:>=500",
+                                           "http.response.status_code >= 500"),
+        "a nested field: maximum": Question(
+            records("| stats max(http.response.ms) as n by method"), "* | stats by (method) max(http.response.ms) n",
+            "SELECT method, max(http.response.ms) n GROUP BY 1"),
+        "an optional field": count_of("db_ms>=900", "db_ms:>=900", "db_ms >= 900"),
+    }
+
+
+def panel_questions(sample, begin, end, as_lines):
+    """The shapes of queries that Grafana dashboards and their links use."""
+    logql, span, trace = functools.partial(logql_in, begin, end), end - begin, sample["trace_id"]
+    streams, parser = '{stream=~"app.*"}', " | json" if as_lines else ""
+    one_app = f'{{{"service_name" if as_lines else "app"}="{sample["app"]}"}}'
+
+    def find_trace(query):
+        return Question(("logql", {"query": query, "start": begin, "end": end, "limit": 1000}), f"trace_id:{trace}",
+                        f"SELECT * WHERE trace_id = '{trace}'", None)
+
+    questions = {
+        "panel: by severity_text": Question(
+            logql(f"sum by (severity_text) (count_over_time({streams} [{span}s]))", span),
+            "* | stats by (level) count() n", "SELECT level, count() n GROUP BY 1"),
+        "panel: max by": Question(
+            logql(f"max by (method) (max_over_time({streams}{parser} | unwrap duration_ms [5m]))", 300),
+            "* | stats by (_time:5m, method) max(duration_ms) n",
+            "SELECT toStartOfFiveMinutes(time), method, max(duration_ms) n GROUP BY 1, 2"),
+        "panel: topk": Question(
+            logql(f'topk(5, sum by (path) (count_over_time({streams}{parser} | method="POST" [{span}s])))', span),
+            "method:=POST | top 5 by (path)",
+            "SELECT path, count() n WHERE method = 'POST' GROUP BY 1 ORDER BY n DESC LIMIT 5"),
+        "panel: one app by its label": Question(
+            logql(f"sum by (status) (count_over_time({one_app}{parser} [{span}s]))", span),
+            f'{{{"service_name" if as_lines else "app"}="{sample["app"]}"}} | stats by (status) count() n',
+            f"SELECT status, count() n WHERE app = '{sample['app']}' GROUP BY 1"),
+        "panel: a line filter": Question(
+            logql(f'sum(count_over_time({streams} |= "connection refused" [{span}s]))', span),
+            '"connection refused" | count() n', "SELECT count() n WHERE position(msg, 'connection refused') > 0"),
+        "panel: a trace by its label": find_trace(f'{streams}{parser} | trace_id="{trace}"'),
+    }
+    if as_lines:
+        questions["panel: a trace by a line filter"] = find_trace(f'{streams} |= "{trace}"')
+    return questions
+
+
 def service_questions(sample, begin, end, as_lines):
     """A value that is a list has the questions of one screen."""
     lines = '{stream=~"app.*"}' + (" | json" if as_lines else "")
-
-    def logql(query, step):
-        # A range of LogQL includes its end, whereas an interval of the others includes its start.
-        return "logql", {"query": query, "start": (begin + step) * 10**9 - 10**6, "end": end * 10**9 - 10**6,
-                         "step": step}
+    logql = functools.partial(logql_in, begin, end)
 
     def errors_by_pod(lignum):
         return Question(lignum, "status:>=500 | stats by (pod) count() n",
@@ -139,4 +188,4 @@ def service_questions(sample, begin, end, as_lines):
             Question(counts(step="10m"), "* | stats by (_time:10m, level) count()",
                      "SELECT toStartOfTenMinutes(time), level, count() GROUP BY 1, 2", None, False),
             top_of("method"), top_of("region"), top_of("status")],
-    }
+    } | (nested_questions() if "http" in sample else {}) | panel_questions(sample, begin, end, as_lines)

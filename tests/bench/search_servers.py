@@ -186,11 +186,17 @@ class ClickHouse(Server):
         self.spent += time.process_time() - before
         return reply.bytes().decode()
 
+    def type_of(self, name, value):
+        if isinstance(value, dict):
+            return f"Tuple({', '.join(f'{key} {self.type_of(key, inner)}' for key, inner in value.items())})"
+        if name in self.FEW_VALUES:
+            return "LowCardinality(String)"
+        return {int: "UInt32", float: "Float64", str: "String"}[type(value)]
+
     def load(self, path, _):
         with open(path) as lines:
-            types = {name: "LowCardinality(String)" if name in self.FEW_VALUES else
-                     {int: "UInt32", float: "Float64", str: "String"}[type(value)]
-                     for name, value in json.loads(next(lines)).items()} | {"time": "DateTime64(3, 'UTC')"}
+            types = {name: self.type_of(name, value) for line in itertools.islice(lines, 5000)
+                     for name, value in json.loads(line).items()} | {"time": "DateTime64(3, 'UTC')"}
         columns = ", ".join(f"{name} {kind} CODEC(ZSTD)" for name, kind in types.items())
         self.run("CREATE DATABASE bench")
         self.run(f"CREATE TABLE bench.logs ({columns}) ENGINE = MergeTree ORDER BY (app, time)")
