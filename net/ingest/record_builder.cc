@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <expected>
+#include <iterator>
 #include <span>
 #include <string>
 #include <string_view>
@@ -137,16 +138,6 @@ void RecordBuilder::add_source(const Item& item, Record& record) const {
     if (name == query::kServiceNameField) name = query::guessed_service_field(item.text);
     record.fields.push_back({.name = std::string(name), .value = std::string(value)});
   };
-  // Of two fields with one name, the first is grouped by and becomes the label. A program must not
-  // be able to attribute its lines to another workload that way.
-  const auto add_first = [&](const Field& field) {
-    const auto own = std::ranges::find(record.fields, field.name, &Field::name);
-    if (own == record.fields.end() || field.name == query::kServiceNameField) {
-      add(field.name, field.value);
-    } else if (std::ranges::count(options_.fields, field.name, &Field::name) == 0) {
-      record.fields.insert(own, field);
-    }
-  };
   if (const auto& prefix = item.container) {
     // Prefer the runtime's timestamp, because the one in the text is often in another time zone.
     if (!options_.time_field || !record.time) record.time = to_millis(prefix->time);
@@ -154,7 +145,19 @@ void RecordBuilder::add_source(const Item& item, Record& record) const {
     if (!prefix->attributes.empty())
       add("attrs", options_.mask ? options_.mask->json(prefix->attributes) : prefix->attributes);
   }
-  for (const Field& field : item.source_fields) add_first(field);
+  const auto before = std::ssize(record.fields);
+  for (const Field& field : item.source_fields) add(field.name, field.value);
+  if (options_.format != InputFormat::kJson) return;
+  // Of two fields with one name or label, the first counts. A line must not be able to attribute
+  // itself to another workload that way, so its own fields come last. The service is only a guess.
+  const auto is_own = [this](const Field& field) {
+    return std::ranges::count(options_.fields, field.name, &Field::name) == 0;
+  };
+  const auto added = record.fields.begin() + before;
+  auto own = std::find_if(record.fields.begin(), added, is_own);
+  for (auto field = added; field != record.fields.end(); ++field) {
+    if (field->name != query::kServiceNameAlias) std::rotate(own++, field, field + 1);
+  }
 }
 
 Result<ParsedRecord> RecordBuilder::parse(const Item& item) const {

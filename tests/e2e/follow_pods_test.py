@@ -183,12 +183,12 @@ class Agent(NodeCase):
 
     def test_a_line_cannot_name_another_workload(self):
         self.put("db", owner=("StatefulSet", "db"), labels={"team": "payments"})
-        self.write("db", '{"msg":"failed","workload":"batch"}')
+        self.write("db", '{"msg":"failed","workload":"batch","label_team":"other"}')
         self.assertEqual(self.start("--create", "--once", "--json").wait(60), 0)
         counted = self.logctl("count", self.stream + "-shop", "--by", "workload")
         self.assertIn("db", counted)
         self.assertNotIn("batch", counted)
-        query = urllib.parse.urlencode({"query": '{stream="%s-shop", workload="db"}' % self.stream})
+        query = urllib.parse.urlencode({"query": '{stream="%s-shop", workload="db", label_team="payments"}' % self.stream})
         self.assertIn("failed", str(self.node.request("/loki/api/v1/query_range?start=1700000000&end=2000000000&" + query)))
 
     def test_exclusion_outlasts_its_annotation_and_new_labels_apply(self):
