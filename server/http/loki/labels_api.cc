@@ -375,13 +375,14 @@ class LabelSets {
   explicit LabelSets(LokiReader& reader) : reader_(reader) {}
 
   Result<void> add(const Scope& scope) {
-    // A stage may fail on a line, which would fail an aggregation.
-    if (!scope.query.stages.empty())
-      return scan(reader_, scope, [this](const LokiLine& line) { add_line(line); });
-    while (true) {
+    // Most requests need one round, or two if the lines have IDs. A stage may fail on a line, which
+    // would fail an aggregation.
+    constexpr int kRoundsMax = 5;
+    for (int round = 0; round < kRoundsMax && scope.query.stages.empty(); ++round) {
       TRY_ASSIGN(is_complete, group_on_nodes(scope));
       if (is_complete) return {};
     }
+    return scan(reader_, scope, [this](const LokiLine& line) { add_line(line); });
   }
 
   [[nodiscard]] const std::set<Labels>& all() const { return sets_; }
@@ -395,9 +396,6 @@ class LabelSets {
   }
 
  private:
-  // Limits the warnings, and the repetitions of group_on_nodes().
-  static constexpr std::size_t kNamedMax = 20;
-
   // The label sets are the series of a count without `by`, for which the nodes read no message.
   // Returns false once a further label is left out: it is cheaper to ask again without that label
   // than to receive a set for each of its values.
@@ -414,7 +412,7 @@ class LabelSets {
         logql::range_request(count, std::nullopt, scope.query.named_streams),
         [&](const Tail::Item& item) -> Result<void> {
           TRY(add_item(scope, item));
-          is_outdated = left_out_.size() > known && left_out_.size() <= kNamedMax;
+          is_outdated = left_out_.size() > known;
           return is_outdated ? fail(Errc::kCancelled, "a label was left out") : Result<void>();
         });
     TRY(is_outdated ? reader_.memory().check() : done);
@@ -474,6 +472,7 @@ class LabelSets {
 
   // Returns false if only the label `stream` is left, or if the query must stop.
   bool leave_out_widest() {
+    constexpr std::size_t kNamedMax = 20;
     // This rebuilds all sets, and crafted records can cause that every few lines.
     if (!query::may_continue(bytes_)) return false;
     auto candidates = values();

@@ -390,6 +390,11 @@ def check_limits_of_counts(node, loki):
     query["end"] = T0 + 110 * MS
     expect("volumes", len(warned(loki.get("index/volume", targetLabels="id", **query), "100 of 1100")["data"]["result"]), 100)
     expect("fields", len(warned(loki.get("detected_field/id/values", line_limit=5000, **query), "1000 of 1100")["values"]), 1000)
+    for first in range(0, 21_000, 1000):
+        loki.push({"app": "wide"}, [(T0 + n * MS // 10, "line", {f"id{k}": str(n) for k in range(25)})
+                                    for n in range(first, first + 1000)])
+    series = warned(loki.get("series", query='{stream="wide"}', **HOUR), "further labels are left out")
+    expect("many IDs", series["data"], [{"app": "wide", "service_name": "wide", "stream": "wide"}])
     names = [f"name{n:03}" for n in range(150)]
     loki.push({"app": "names"}, [(T0, "line", {name: "x"}) for name in names])
     expect("names", loki.get("labels", query='{stream="names"}', **HOUR),
