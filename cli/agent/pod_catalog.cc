@@ -11,12 +11,12 @@
 #include <cstddef>
 #include <filesystem>
 #include <future>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <system_error>
 #include <utility>
+#include <vector>
 
 #include "cli/agent/follow_options.h"
 #include "cli/agent/followed_file.h"
