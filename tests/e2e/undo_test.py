@@ -107,7 +107,7 @@ class Undo(UndoCase):
 
 class Window(UndoCase):
     def test_one_setting_changes_the_wait(self):
-        self.assert_refused("settings set streams.undo 1h", "the cluster has limits.disk_min, streams.undo_window")
+        self.assert_refused("settings set streams.undo 1h", "the cluster has limits.disk_default, limits.disk_min, streams.undo_window")
         self.assert_refused("settings set streams.undo_window 24", "streams.undo_window: ")
         self.logctl("settings", "set", "streams.undo_window", "1s")
         self.assertIn("value: 1s", self.logctl("export"))
@@ -116,7 +116,7 @@ class Window(UndoCase):
         self.wait_until(lambda: not self.deleted("app"), "the stream is purged")
         self.assert_refused("streams undo app", "nothing to undo")
         self.logctl("settings", "reset", "streams.undo_window")
-        self.assertIn("24h", self.logctl("settings", "ls").splitlines()[2].split()[1])
+        self.assertRegex(self.logctl("settings", "ls"), r"(?m)^streams\.undo_window +24h")
 
 
 class Users(UndoCase):
