@@ -203,7 +203,8 @@ class WithUsers(SearchCase):
         self.logctl("streams", "create", "sets", "--shards", "1")
         self.logctl("append", "sets", "--json", input="\n".join(json.dumps({"msg": "x", **each}) for each in rare + common))
         before = self.cpu()
-        client = self.begin(path_of("/loki/api/v1/series", match='{stream="sets"}'), self.ben)
+        # With a stage, the lines are read from the newest one, so the rare labels arrive when the sets are full.
+        client = self.begin(path_of("/loki/api/v1/series", match='{stream="sets"} | drop other'), self.ben)
         wait_until(lambda: self.cpu() > before + 1, "the sets to fill")
         self.assert_stops_after(client.close)
 
@@ -334,7 +335,8 @@ class PushedStages(SearchCase):
             return number(len(value)) + value.encode()
         names = [random.Random(n).randbytes(1000).hex() for n in range(25)]
         selector = ",".join([f'stream=~".*{PATTERN}"'] * 40)
-        stages = b"logql " + number(0) + text(f"rate({{{selector}}}[1m])") + number(len(names)) + b"".join(map(text, names))
+        # No steps, no grouping, and no derived labels.
+        stages = b"logql " + 3 * number(0) + text(f"rate({{{selector}}}[1m])") + number(len(names)) + b"".join(map(text, names))
         stream = int(json.loads(self.logctl("streams", "describe", "slow", "-o", "json").stdout)["id"])
         client = NativeClient(self.node.endpoint)
         client.send(2, field(15, field(1, stream) + field(13, field(10, stages) + field(11, 2))))
