@@ -148,8 +148,9 @@ void RecordBuilder::add_source(const Item& item, Record& record) const {
   const auto before = std::ssize(record.fields);
   for (const Field& field : item.source_fields) add(field.name, field.value);
   if (options_.format != InputFormat::kJson) return;
-  // Of two fields with one name or label, the first counts. A line must not be able to attribute
-  // itself to another workload that way, so its own fields come last. The service is only a guess.
+  // If two fields have the same name or label, the first takes precedence. The line's own fields
+  // therefore come last, or it could claim to be from another workload. The alias stays behind
+  // them, because it holds a guess that the line's own service_name should override.
   const auto is_own = [this](const Field& field) {
     return std::ranges::count(options_.fields, field.name, &Field::name) == 0;
   };

@@ -799,7 +799,7 @@ bool BlockStages::needs_slot(std::string_view name) const {
   if ((output_.without && keep_until_ == 0) || uses_label_of(name) || may_be_padded(name) ||
       label_name(name) == kOtherLevel)
     return true;
-  // A query can have thousands of paths.
+  // A query can have thousands of paths. Once it must stop, run() discards the result.
   if (!query::may_continue(paths_.size())) return false;
   return std::ranges::any_of(paths_,
                              [name](std::string_view path) { return name.starts_with(path); });
