@@ -27,11 +27,13 @@ def print_row(title, numbers, remark=""):
     print(f"{title:<34}" + "".join(f"{number:>14.1f}" for number in numbers) + remark, flush=True)
 
 
-def compare(servers, title, questions, rounds):
+def compare(servers, title, questions, options):
     """Returns whether the answers agree, and the milliseconds of each server."""
     times, answers = {server: [] for server in servers}, {}
-    for _ in range(1 + rounds):
+    for _ in range(1 + options.rounds):
         for server in servers:
+            if options.after_pause:
+                server.forget_searches()
             before = server.cpu_seconds()
             replies = [(question, server.ask(question)) for question in questions]
             times[server].append(server.cpu_seconds() - before)
@@ -71,9 +73,9 @@ def prepare_input(directory, options):
 
 
 def started_servers(directory, options):
-    yield Lignum("Lignum", directory, options.binaries)
+    yield Lignum("Lignum", directory, options.binaries, not options.after_pause)
     if options.before:
-        yield Lignum("before", directory, options.before)
+        yield Lignum("before", directory, options.before, not options.after_pause)
     if options.victoria_logs:
         yield VictoriaLogs(directory, options.victoria_logs)
     if options.clickhouse:
@@ -87,7 +89,7 @@ def ingest(server, path, options):
     before = server.cpu_seconds()
     server.load(path, options)
     seconds = server.cpu_seconds() - before
-    if isinstance(server, VictoriaLogs):
+    if isinstance(server, VictoriaLogs) and not options.after_pause:
         server.merge()
     return seconds
 
@@ -105,6 +107,8 @@ def parse_options():
     parser.add_argument("--flat", action="store_true", help="give all records the same members, and nest none")
     parser.add_argument("--as-lines", action="store_true", help="push the JSON as lines of Loki, instead of as fields")
     parser.add_argument("--rate", type=float, default=float("inf"), help="ingest this many MB per second")
+    parser.add_argument("--after-pause", action="store_true",
+                        help="time first searches: leave the newest records uncompressed, and restart before each")
     parser.add_argument("--only", default="", help="ask the questions whose title has this regular expression")
     parser.add_argument("--rounds", type=int, default=5, help="how often each question is timed")
     parser.add_argument("--keep", help="keep the data in this directory, for further runs with the same records")
@@ -123,7 +127,7 @@ def main():
             servers.append(server)
         print(f"{'CPU milliseconds':<34}" + "".join(f"{server.name:>14}" for server in servers))
         print_row("ingest and compress, seconds", [ingest(server, directory / "input", options) for server in servers])
-        results = {title: compare(servers, title, asked if isinstance(asked, list) else [asked], options.rounds)
+        results = {title: compare(servers, title, asked if isinstance(asked, list) else [asked], options)
                    for title, asked in questions.items() if re.search(options.only, title)}
         for kind, is_panel in ("general", False), ("panels", True):
             print_ratios(f"Lignum / each, {kind}",

@@ -94,6 +94,7 @@ def nested_questions():
         "a nested field: maximum": Question(
             records("| stats max(http.response.ms) as n by method"), "* | stats by (method) max(http.response.ms) n",
             "SELECT method, max(http.response.ms) n GROUP BY 1"),
+        "an optional field: equality": count_of("db_ms=900", "db_ms:=900", "db_ms = 900"),
         "an optional field": count_of("db_ms>=900", "db_ms:>=900", "db_ms >= 900"),
     }
 
@@ -127,10 +128,24 @@ def panel_questions(sample, begin, end, as_lines):
         "panel: a line filter": Question(
             logql(f'sum(count_over_time({streams} |= "connection refused" [{span}s]))', span),
             '"connection refused" | count() n', "SELECT count() n WHERE position(msg, 'connection refused') > 0"),
+        "panel: a line filter, any case": Question(
+            logql(f'sum(count_over_time({streams} |~ "(?i)timeout|panic" [{span}s]))', span),
+            "(i(timeout) OR i(panic)) | count() n", "SELECT count() n WHERE match(msg, '(?i)timeout|panic')"),
+        # The peers measure only the member msg.
+        "panel: bytes": Question(
+            logql(f"sum(bytes_over_time({streams} [5m]))", 300), "* | stats by (_time:5m) sum_len(_msg) n",
+            "SELECT toStartOfFiveMinutes(time), sum(length(msg)) n GROUP BY 1", exact=False),
+        "panel: log volume by level": Question(
+            logql(f"sum by (level) (count_over_time({streams} [10m]))", 600),
+            "* | stats by (_time:10m, level) count() n",
+            "SELECT toStartOfTenMinutes(time), level, count() n GROUP BY 1, 2"),
         "panel: a trace by its label": find_trace(f'{streams}{parser} | trace_id="{trace}"'),
     }
     if as_lines:
         questions["panel: a trace by a line filter"] = find_trace(f'{streams} |= "{trace}"')
+        questions["panel: a line filter for a member"] = Question(
+            logql(f'sum(count_over_time({streams} |= `"status":502` [{span}s]))', span), "status:=502 | count() n",
+            "SELECT count() n WHERE status = 502")
     return questions
 
 

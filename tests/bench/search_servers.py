@@ -64,6 +64,7 @@ class Server:
         self.is_loaded = os.path.exists(self.directory)
 
     def start(self, command, ready):
+        self.started_with = command, ready
         self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
         while self.process.poll() is None:
             try:
@@ -75,6 +76,12 @@ class Server:
     def stop(self):
         self.process.terminate()
         self.process.wait()
+
+    def forget_searches(self):
+        """Drops the caches, and the in-memory indexes that Lignum stops extending ten minutes after a search."""
+        self.stop()
+        self.start(*self.started_with)
+        time.sleep(1)
 
     def connect(self):
         return http.client.HTTPConnection("127.0.0.1", self.port)
@@ -113,12 +120,12 @@ class Lignum(Server):
     JSON = "/v1/streams/{}/records"
     LOKI = "/loki/api/v1/push"
 
-    def __init__(self, name, directory, binaries):
+    def __init__(self, name, directory, binaries, seals=True):
         super().__init__(name, directory)
         endpoint = f"127.0.0.1:{free_port()}"
         self.logctl = [f"{binaries}/logctl", "--endpoints", endpoint]
         self.start([f"{binaries}/logd", "--data", self.directory, "--listen", endpoint, "--http",
-                    f"127.0.0.1:{self.port}", "--seal-after", f"{SEAL_SECONDS}s"], "/readyz")
+                    f"127.0.0.1:{self.port}", "--seal-after", f"{SEAL_SECONDS}s" if seals else "1d"], "/readyz")
 
     def groups(self):
         return json.loads(subprocess.check_output(self.logctl + ["stat", "-o", "json"]))["groups"]
@@ -179,6 +186,9 @@ class ClickHouse(Server):
 
     def stop(self):
         self.session.close()
+
+    def forget_searches(self):
+        pass
 
     def run(self, sql):
         before = time.process_time()
