@@ -24,6 +24,7 @@
 #include "server/logql/lexer.h"
 #include "server/logql/parser_stages.h"
 #include "storage/format/level.h"
+#include "storage/format/record_fields.h"
 #include "storage/parse/level_parser.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/condition.h"
@@ -276,6 +277,19 @@ Pushdown number_pushdown(const LabelFilter& filter) {
   // The nodes keep this order, and nearly every record passes this condition.
   parts.push_back({.condition = name + ":*"});
   return joined(LabelFilter::Kind::kAll, parts);
+}
+
+// True for a trace ID, a UUID or req_01HV8Z3K9T2M4. Searching all text for a frequent value would
+// cost more than it saves. A time or a level, which a parser may restore although the record has no
+// such text, has too few letters or no digit.
+bool looks_like_id(std::string_view text) {
+  static const re2::RE2 kWords("[[:alnum:]]+(?:[-_][[:alnum:]]+)*");
+  static const re2::RE2 kLongWord("[[:alnum:]]{12}");
+  static const re2::RE2 kLetters("(?:[[:alpha:]].*){3}");
+  return re2::RE2::FullMatch(as_re2(text), kWords) &&
+         re2::RE2::PartialMatch(as_re2(text), kLongWord) &&
+         re2::RE2::PartialMatch(as_re2(text), kLetters) &&
+         text.find_first_of("0123456789") != std::string_view::npos;
 }
 
 bool compares(double left, std::string_view comparison, double right) {
@@ -535,6 +549,17 @@ Pushdown LabelFilter::pushdown() const {
   pushed.reserve(parts.size());
   for (const LabelFilter& part : parts) pushed.push_back(part.pushdown());
   return joined(kind, pushed);
+}
+
+Pushdown LabelFilter::pushdown_before_parser() const {
+  std::vector<Pushdown> pushed;
+  pushed.reserve(parts.size());
+  for (const LabelFilter& part : parts) pushed.push_back(part.pushdown_before_parser());
+  if (!parts.empty()) return joined(kind, pushed);
+  if (kind != Kind::kText || excludes() || !field_of_label(label) || label == kPositionField ||
+      !looks_like_id(text))
+    return {};
+  return {.condition = query::quoted(text)};
 }
 
 Result<LabelFilter> read_matcher(LogqlLexer& in) {

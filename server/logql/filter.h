@@ -110,6 +110,9 @@ struct LabelFilter {
   // Returns the filter as a native condition. Valid only if no earlier stage has changed the
   // labels.
   [[nodiscard]] Pushdown pushdown() const;
+  // Returns an inexact condition that is also valid after `json` and `logfmt`: a record whose label
+  // is an ID has that ID in its text. The nodes then find it in their Bloom filters.
+  [[nodiscard]] Pushdown pushdown_before_parser() const;
 };
 
 // Reads one comparison with a string, as in a selector. kInvalidArgument for anything else.

@@ -28,6 +28,7 @@
 #include "server/logql/metric_expr.h"
 #include "server/logql/parser_stages.h"
 #include "server/logql/stages.h"
+#include "storage/format/record_fields.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "storage/text/measure.h"
@@ -128,6 +129,12 @@ Result<void> LogQueryParser::read() {
   // Also for the tail, which parses it again.
   TRY(in_.memory().add(query::Query::memory_bound(found_.lines.query)));
   const auto query = query::Query::parse(found_.lines.query);
+  if (query && !hint_.empty()) {
+    // The hint must not make the query exceed a limit.
+    std::string hinted = conditions_.empty() ? hint_ : found_.lines.query + " AND " + hint_;
+    TRY(in_.memory().add(query::Query::memory_bound(hint_)));
+    if (query::Query::parse(hinted)) found_.lines.query = std::move(hinted);
+  }
   // A tail refuses level filters that contradict each other; in Loki they select nothing.
   if (query && query->levels() == 0) found_.lines.query = kNoRecord;
   if (query) return {};
@@ -246,6 +253,7 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
   const bool needs_stage = derive_labels(needed, found_.lines.stages);
   found_.filters_labels = found_.filters_labels || needs_stage;
   if (!labels_changed_ && !needs_stage && push_down(filter.pushdown())) return {};
+  if (labels_changed_) add_hint(filter);
   // Only a stage can set an error.
   if (LokiLabels none;
       is_error_label(filter.label) && found_.lines.stages.empty() && filter.passes(none)) {
@@ -262,6 +270,21 @@ Result<void> LogQueryParser::add(LabelFilter filter) {
       shared->kind == LabelFilter::Kind::kNumber && shared->unit == MeasureUnit::kNone;
   shared->add_labels(stage.labels);
   return {};
+}
+
+void LogQueryParser::add_hint(const LabelFilter& filter) {
+  // Each ID is a search of all text in the blocks that may have it.
+  constexpr std::size_t kLabelsMax = 8;
+  const auto keeps_values = [](const LokiStage& stage) {
+    return stage.filters() ||
+           ((stage.kind == LokiStage::Kind::kJson || stage.kind == LokiStage::Kind::kLogfmt) &&
+            std::ranges::count(stage.members, kPositionField) == 0);
+  };
+  std::vector<std::string> labels;
+  filter.add_labels(labels);
+  if (hint_.empty() && labels.size() <= kLabelsMax &&
+      std::ranges::all_of(found_.lines.stages, keeps_values))
+    hint_ = filter.pushdown_before_parser().condition;
 }
 
 bool LogQueryParser::push_down(Pushdown pushdown) {

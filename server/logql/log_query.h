@@ -35,6 +35,8 @@ class LogQueryParser {
   [[nodiscard]] Result<void> read_pipe();
   [[nodiscard]] Result<void> read_unwrap();
   [[nodiscard]] Result<void> add(LabelFilter filter);
+  // Sets hint_ from a filter that follows a parser, if that is valid.
+  void add_hint(const LabelFilter& filter);
   // Returns false if the pipeline still has to apply the filter.
   [[nodiscard]] bool push_down(Pushdown pushdown);
 
@@ -42,6 +44,8 @@ class LogQueryParser {
   LogRange& found_;
   // The conditions that were pushed down, in the language of docs/query.md.
   std::vector<std::string> conditions_;
+  // A further one that only saves work: the first LabelFilter::pushdown_before_parser().
+  std::string hint_;
   // Whether an earlier stage has modified the record's labels or line.
   bool labels_changed_ = false;
   bool line_changed_ = false;

@@ -150,6 +150,28 @@ TEST(Logql, FiltersBeforeFirstStageArePushedDown) {
   EXPECT_EQ(read(R"({} | line_format "x" |= "e" | h="i")").query, "");
 }
 
+TEST(Logql, IdAfterAParserIsSoughtInTheText) {
+  const std::string filter = R"(| trace_id="4bf92f3577b34da6")";
+  for (const std::string before : {"{} | json ", R"({} | logfmt | a!="b" )"})
+    EXPECT_EQ(read(before + filter).query, R"("4bf92f3577b34da6")") << before;
+  for (const std::string& query :
+       {"{} | json " + filter + R"( or a="b")", "{} | regexp `(?P<trace_id>.{16})` " + filter,
+        R"({} | json | label_format trace_id="{{.a}}{{.b}}" )" + filter,
+        std::string(R"({} | json | trace_id!="4bf92f3577b34da6")"),
+        std::string(R"({} | json | method="POST")")}) {
+    EXPECT_EQ(read(query).query, "") << query;
+  }
+  for (const std::string_view text :
+       {R"({"trace":{"id":"4bf92f3577b34da6"}})", R"({"trace_id":"\u0034bf92f3577b34da6"} x)"})
+    EXPECT_TRUE(selects("{} | json " + filter, {.text = text})) << text;
+  EXPECT_EQ(read(R"({} | json trace_id="file_position" )" + filter).query, "");
+  // With 64 patterns, the query has no space for the ID.
+  std::string many = "{}";
+  for (int i = 0; i < 64; ++i) many += R"( != "x")";
+  EXPECT_FALSE(selects(many + " | json " + filter, {.text = "{}"}));
+  EXPECT_FALSE(selects("{} | json " + filter, {.text = R"({"span_id":"4bf92f3577b34da6"})"}));
+}
+
 TEST(Logql, FiltersLabels) {
   only_the_error(
       {"| user=\"Ada*\"", "| user!=\"\"", "| user=~\"Ad.+\"", "| user=~\".+\"", "| status>=500",
