@@ -224,10 +224,13 @@ lignum_library(lignum_column_search
   SOURCES
     columns/search/block_field.cc
     columns/search/block_filter.cc
+    columns/search/block_terms.cc
     columns/search/block_values.cc
     columns/search/column_rows.cc
     columns/search/column_search.cc
     columns/search/filter_keys.cc
+    columns/search/run_values.cc
+    columns/search/shape_classes.cc
     columns/search/term_matcher.cc
   PUBLIC lignum_columns lignum_query
   PRIVATE lignum_parse PkgConfig::RE2 PkgConfig::UTF8PROC PkgConfig::XXHASH fmt::fmt)

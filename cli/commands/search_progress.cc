@@ -65,6 +65,9 @@ void SearchProgress::collect_stats(TailOptions& options) {
     sum.blocks_skipped += work.blocks_skipped;
     sum.bytes_decompressed += work.bytes_decompressed;
     sum.rows_examined += work.rows_examined;
+    sum.rows_scanned += work.rows_scanned;
+    sum.rows_rebuilt += work.rows_rebuilt;
+    if (!work.scan_reason.empty()) sum.scan_reason = work.scan_reason;
     sum.cpu += work.cpu;
     sum.elapsed += work.elapsed;
   };
@@ -89,6 +92,18 @@ void SearchProgress::print_stats() const {
                     human_bytes(work.bytes_decompressed), grouped(work.rows_examined),
                     grouped(work.requests), work.requests == 1 ? "request" : "requests",
                     Millis(work.elapsed).count(), Millis(work.cpu).count()));
+    if (work.rows_scanned != 0) {
+      session_.terminal.notice(
+          fmt::format("node {}: {} of these rows were scanned one by one, because {}", node.value(),
+                      grouped(work.rows_scanned),
+                      work.scan_reason.empty() ? "they are not in columns yet" : work.scan_reason));
+    }
+    if (work.rows_rebuilt != 0) {
+      session_.terminal.notice(
+          fmt::format("node {}: {} of these rows were rebuilt from all their columns, because the "
+                      "query needs whole records",
+                      node.value(), grouped(work.rows_rebuilt)));
+    }
   }
 }
 

@@ -365,6 +365,12 @@ struct SearchWork {
   std::uint64_t blocks_skipped = 0;
   std::uint64_t bytes_decompressed = 0;
   std::uint64_t rows_examined = 0;
+  // Those of them that left the fast path: they were read one by one from their batches, or all
+  // their columns were decoded.
+  std::uint64_t rows_scanned = 0;
+  std::uint64_t rows_rebuilt = 0;
+  // Why a block could not be used. If it is empty, the scanned rows were not in columns.
+  std::string scan_reason = {};
   // The CPU time of the search threads, and the time that the node took to reply.
   Duration cpu{};
   Duration elapsed{};

@@ -306,6 +306,9 @@ SearchWork work_of(const wire::SearchStats& stats) {
           .blocks_skipped = stats.blocks_skipped(),
           .bytes_decompressed = stats.bytes_decompressed(),
           .rows_examined = stats.rows_examined(),
+          .rows_scanned = stats.rows_scanned(),
+          .rows_rebuilt = stats.rows_rebuilt(),
+          .scan_reason = stats.scan_reason(),
           .cpu = Duration(stats.cpu_us()),
           .elapsed = Duration(stats.elapsed_us())};
 }

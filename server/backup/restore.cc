@@ -77,6 +77,7 @@ class GroupWriter {
     GroupIncarnation incarnation;
     ReplicaId self;
     SegmentStoreOptions segments;
+    FeatureLevel feature_level;
   };
   [[nodiscard]] static Result<std::unique_ptr<GroupWriter>> create(const Deps& deps);
 
@@ -123,6 +124,7 @@ Result<void> GroupWriter::open() {
   options.background = [this](Work work, WorkDone done) {
     work_.emplace_back(std::move(work), std::move(done));
   };
+  options.feature_level = [level = deps_.feature_level] { return level; };
   TRY(storage::SegmentedLog::create(*directory_, options));
   TRY_ASSIGN(opened, storage::SegmentedLog::open(*directory_, options, {}));
   log_ = std::move(opened.log);
@@ -334,7 +336,8 @@ class Restore {
                                   .group = group,
                                   .incarnation = group_incarnation(options_.cluster, group),
                                   .self = self_,
-                                  .segments = options_.segments});
+                                  .segments = options_.segments,
+                                  .feature_level = stored_feature_level(backup_.feature_level())});
     };
     TRY_ASSIGN(meta, begin_group(kMetaGroup));
     TRY(meta->finish(wall_time(backup_.cutoff_us()), metadata_));

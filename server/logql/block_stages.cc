@@ -24,6 +24,7 @@
 #include "storage/format/record_origin.h"
 #include "storage/query/capture_pattern.h"
 #include "storage/query/exec/row_block.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/loki_field_names.h"
@@ -381,8 +382,9 @@ class BlockStages::Pass {
       std::vector<std::string> names = used_members(slot.name);
       if (names.empty() && !needs_all_labels()) continue;
       TRY(check_names(names.size(), layout));
-      TRY_ASSIGN(outlines, block_.slot_outlines(slot.id, layout.rows));
-      if (std::ranges::none_of(outlines.entries, is_object)) continue;
+      TRY_ASSIGN(outlines,
+                 slot.is_object ? query::Vector() : block_.slot_outlines(slot.id, layout.rows));
+      if (!slot.is_object && std::ranges::none_of(outlines.entries, is_object)) continue;
       if (needs_all_labels()) {
         objects_.push_back(label_name(slot.name));
         continue;
@@ -668,10 +670,8 @@ class BlockStages::Pass {
     TRY(shares_members ? finish_by_labels(inputs, rows.size(), use)
                        : Combinations(inputs, rows.size(), !are_labels).map<Line>(compute, use));
     if (!plan_.output_.measures_bytes || next_ < plan_.line_until_) return {};
-    TRY_ASSIGN(messages, block_.messages(rows));
-    for (std::size_t i = 0; i < rows.size(); ++i) {
-      lines_[rows[i]].number = static_cast<double>(messages.entries[messages.codes[i]].size());
-    }
+    TRY_ASSIGN(sizes, block_.message_sizes(rows));
+    for (std::size_t i = 0; i < rows.size(); ++i) lines_[rows[i]].number = sizes[i];
     return {};
   }
 
@@ -784,8 +784,15 @@ BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
   }
   use(kErrorLabel, stages.size());
   use(kErrorDetailsLabel, stages.size());
-  if (output_.without) return;
-  for (const std::string& label : output_.labels) use(label, stages.size());
+  if (!output_.without) {
+    for (const std::string& label : output_.labels) use(label, stages.size());
+  }
+  query::StateWriter key;
+  key.text(output_.without && keep_until_ == 0 ? "all labels" : "labels");
+  key.count(paths_.size());
+  for (const std::string_view path : paths_) key.text(path);
+  for (const auto& [label, stage] : uses_) key.text(label);
+  slots_key_ = key.result();
 }
 
 bool BlockStages::uses_label_of(std::string_view field) const {
@@ -801,8 +808,9 @@ bool BlockStages::needs_slot(std::string_view name) const {
     return true;
   // A query can have thousands of paths. Once it must stop, run() discards the result.
   if (!query::may_continue(paths_.size())) return false;
-  return std::ranges::any_of(paths_,
-                             [name](std::string_view path) { return name.starts_with(path); });
+  return std::ranges::any_of(paths_, [name](std::string_view path) {
+    return name.starts_with(path.substr(0, path.find('.')));
+  });
 }
 
 Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
@@ -812,9 +820,9 @@ Result<std::vector<BlockStages::Line>> BlockStages::run(query::RowBlock& block,
   TRY(block.arena().reserve(rows.back() * sizeof(Line)));
   std::vector<Line> lines(std::size_t{rows.back()} + 1);
   const query::RowLayout all{.rows = rows, .slots = {}};
+  const auto is_wanted = [this](const Slot& slot) { return needs_slot(slot.name); };
   TRY_ASSIGN(layouts, output_.fields ? std::span(&all, 1)
-                                     : block.partial_layouts(
-                                           rows, std::bind_front(&BlockStages::needs_slot, this)));
+                                     : block.partial_layouts(rows, slots_key_, is_wanted));
   for (const query::RowLayout& layout : layouts) TRY(Pass(*this, block, lines, visit).run(layout));
   TRY(query::check_work(0));
   return lines;

@@ -75,6 +75,8 @@ class BlockStages {
   LabelUses uses_;
   // The paths of all `json a="b"`.
   std::vector<std::string_view> paths_;
+  // Identifies the results of needs_slot().
+  std::string slots_key_;
   // For each of these, the number of stages up to and including the last such stage, or 0.
   std::size_t line_until_ = 0;
   std::size_t keep_until_ = 0;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -54,6 +55,14 @@ constexpr std::size_t kStateMemoryFactor = 5;
 // Until the log has been rewritten, its column files still have the erased records.
 bool has_erased(const ScannedRange& range) {
   return range.shard->erased.overlaps({.from = range.from, .to = range.below});
+}
+
+std::string_view scan_reason_of(const Error& error, bool are_stages_overdue) {
+  if (error.code() == Errc::kCorrupt || error.code() == Errc::kIo)
+    return "a block of their columns could not be read";
+  if (error.code() == Errc::kTimeout || are_stages_overdue)
+    return "the query took too long for a block of their columns";
+  return "a block of their columns needed more memory than the search had";
 }
 
 // Calls visit(range, row, offset) for the rows that are not erased.
@@ -157,7 +166,10 @@ void Scan::note_failure(const Error& error) {
 // ---------------------------------------------------------------- blocks
 
 bool Scan::begin(std::shared_ptr<const columns::ColumnReader> search_index) {
-  if (!columns::has_current_rules(*search_index)) return false;
+  if (!columns::has_current_rules(*search_index)) {
+    stats_.scan_reason = "their columns were written by another version, and are being renewed";
+    return false;
+  }
   search_ = std::make_unique<columns::ColumnSearch>(
       std::move(search_index), query_, meter(index_bytes_),
       [this] { return options_.now() >= filter_deadline_; });
@@ -174,6 +186,7 @@ void Scan::close_index() {
   const columns::SearchStats work = search_->stats();
   stats_.bytes_decompressed += work.decompressed_bytes;
   stats_.rows_examined += work.rows_examined;
+  stats_.rows_rebuilt += work.records_rebuilt;
   if (work.skipped_corruption) is_corrupt_ = true;
   search_.reset();
   index_bytes_ = 0;
@@ -182,6 +195,7 @@ void Scan::close_index() {
 void Scan::give_up(const Error& error) {
   note_failure(error);
   is_corrupt_ = error.code() == Errc::kCorrupt || error.code() == Errc::kIo;
+  stats_.scan_reason = scan_reason_of(error, are_stages_overdue_);
   // The next job would lose the same time on this block, so the batches get a slice of their own.
   if (error.code() == Errc::kTimeout || are_stages_overdue_)
     slice_end_ = options_.now() + 2 * options_.slice;
@@ -335,6 +349,7 @@ Result<bool> Scan::examine(const storage::SearchedShard& shard, const Entry& bat
     TRY(add(records_, records_.rows()));
     return false;
   }
+  stats_.rows_scanned += header.record_count;
   TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes(), {}, batch_memory_));
   bytes = reader.remaining().size();
   if (bytes > batch.payload.size()) stats_.bytes_decompressed += bytes;

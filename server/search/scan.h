@@ -50,6 +50,9 @@ struct ScanStats {
   std::uint64_t batches_read = 0;
   std::uint64_t bytes_decompressed = 0;
   std::uint64_t rows_examined = 0;
+  std::uint64_t rows_scanned = 0;
+  std::uint64_t rows_rebuilt = 0;
+  std::string_view scan_reason;
 };
 
 struct ScanOptions {

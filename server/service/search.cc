@@ -197,6 +197,9 @@ void Search::add_stats(const ScanStats& work, Duration cpu_time) {
   stats_.set_blocks_skipped(stats_.blocks_skipped() + work.blocks_skipped);
   stats_.set_bytes_decompressed(stats_.bytes_decompressed() + work.bytes_decompressed);
   stats_.set_rows_examined(stats_.rows_examined() + work.rows_examined);
+  stats_.set_rows_scanned(stats_.rows_scanned() + work.rows_scanned);
+  stats_.set_rows_rebuilt(stats_.rows_rebuilt() + work.rows_rebuilt);
+  if (!work.scan_reason.empty()) stats_.set_scan_reason(std::string(work.scan_reason));
   stats_.set_cpu_us(stats_.cpu_us() + to_micros(cpu_time));
 }
 

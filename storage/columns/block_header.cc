@@ -111,6 +111,7 @@ PartEncoder encode_block_header(const BlockHeader& header) {
   out.location(header.row_shapes);
   out.location(header.row_times);
   out.location(header.plain);
+  if (header.message_sizes.bytes != 0) out.location(header.message_sizes);
   return out;
 }
 
@@ -133,6 +134,7 @@ Result<BlockHeader> decode_block_header(Bytes bytes) {
   header.row_shapes = in.location();
   header.row_times = in.location();
   header.plain = in.location();
+  if (!in.at_end()) header.message_sizes = in.location();
   std::uint64_t plain_bytes = 0;
   for (const BlockBatch& batch : header.batches) plain_bytes += batch.plain_bytes;
   in.require(plain_bytes == header.plain.bytes);

@@ -69,6 +69,8 @@ struct BlockHeader {
   PartLocation row_times;
   // The plain batches, back to back.
   PartLocation plain;
+  // Since version 2, and only if a message is split: for each row, the size of its message.
+  PartLocation message_sizes;
 
   [[nodiscard]] std::size_t rows() const {
     return batches.empty() ? 0 : batches.back().first_row + batches.back().rows;

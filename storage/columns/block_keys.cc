@@ -39,26 +39,31 @@ BlockKeys::BlockKeys(const KeyExtractor& extractor, const Dictionary& dictionary
                {.skipped = !extractor.extract || !extractor.extract_piece}),
       incomplete_shapes_(dictionary.shapes.size()) {
   if (!extractor.extract) return;
+  std::vector<bool> is_used(dictionary.slots.size());
   for (const std::uint32_t shape : shapes) {
-    for (const Slot& slot : dictionary.shapes[shape].slots) {
-      // Nanoseconds are not a field, so they have no keys.
-      if (slot.kind == SlotKind::kNanos) columns_[slot.column].skipped = true;
-    }
+    for (const std::uint32_t number : dictionary.shapes[shape].slots) is_used[number] = true;
   }
+  for (std::size_t number = 0; number < is_used.size(); ++number) {
+    // Nanoseconds are not a field, so they have no keys.
+    const Slot& slot = dictionary.slots[number];
+    if (is_used[number] && slot.kind == SlotKind::kNanos) columns_[slot.column].skipped = true;
+  }
+  std::vector<bool> is_complete(is_used.size());
+  for (std::size_t number = 0; number < is_used.size() && extractor.extract_piece; ++number)
+    is_complete[number] = is_used[number] && add_slot(dictionary.slots[number]);
+  // The suffix of a shape consists of punctuation and white space.
   for (const std::uint32_t shape : shapes) {
-    if (extractor.extract_piece && add_shape(dictionary.shapes[shape])) continue;
+    const auto has_all_keys = [&](std::uint32_t number) -> bool { return is_complete[number]; };
+    if (std::ranges::all_of(dictionary.shapes[shape].slots, has_all_keys)) continue;
     incomplete_shapes_[shape] = true;
     all_complete_ = false;
   }
 }
 
-// The suffix consists of punctuation and white space.
-bool BlockKeys::add_shape(const Shape& shape) {
-  return std::ranges::all_of(shape.slots, [this](const Slot& slot) {
-    // A field can share its column with the nanoseconds.
-    if (slot.has_column() && columns_[slot.column].skipped) return slot.kind == SlotKind::kNanos;
-    return slot.text.empty() || extractor_.extract_piece(slot.text, keys_);
-  });
+bool BlockKeys::add_slot(const Slot& slot) {
+  // A field can share its column with the nanoseconds.
+  if (slot.has_column() && columns_[slot.column].skipped) return slot.kind == SlotKind::kNanos;
+  return slot.text.empty() || extractor_.extract_piece(slot.text, keys_);
 }
 
 void BlockKeys::begin_column(std::uint16_t column) {
@@ -102,7 +107,7 @@ std::vector<std::size_t> BlockKeys::incomplete_rows(std::span<const std::uint64_
   std::vector<std::size_t> next_values(columns_.size());
   for (std::size_t row = 0; row < shapes.size(); ++row) {
     bool incomplete = incomplete_shapes_[shapes[row]];
-    for (const Slot& slot : dictionary_.shapes[shapes[row]].slots) {
+    for (const Slot& slot : dictionary_.slots_of(dictionary_.shapes[shapes[row]])) {
       if (!slot.has_column()) continue;
       const std::vector<bool>& values = columns_[slot.column].incomplete;
       if (!values.empty() && values[next_values[slot.column]++]) incomplete = true;

@@ -46,7 +46,8 @@ class BlockKeys {
   };
   enum class TemplateState : std::uint8_t { kNew, kAdded, kInseparable };
 
-  [[nodiscard]] bool add_shape(const Shape& shape);
+  // Returns false if a record with this slot may have further keys.
+  [[nodiscard]] bool add_slot(const Slot& slot);
 
   const KeyExtractor& extractor_;
   const Dictionary& dictionary_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
@@ -33,7 +32,11 @@ namespace lignum::columns {
 
 namespace {
 
-constexpr std::uint16_t kNoChunk = std::numeric_limits<std::uint16_t>::max();
+// `object` is as for BlockReader::object_text().
+bool is_part_of(std::string_view object, const Slot& slot) {
+  if (object.empty()) return is_in_message(slot.kind);
+  return slot.kind == SlotKind::kSplitField ? slot.name == object : slot.object() == object;
+}
 
 // Sets the header fields that BatchBuilder cannot know (record_batch.h has the layout).
 void restore_header_fields(const BlockBatch& described, std::span<std::byte> batch) {
@@ -80,17 +83,9 @@ Result<void> BlockReader::index_chunks() {
     chunk_numbers_[location.column] = static_cast<std::uint16_t>(chunks_.size());
     chunks_.emplace_back(context_, location);
   }
-  next_values_.resize(chunks_.size());
-  const auto lacks_chunk = [this](const Slot& slot) {
-    return slot.has_column() && chunk_of(slot) == kNoChunk;
-  };
-  std::vector<bool> seen(dictionary.shapes.size());
-  for (const std::uint32_t code : header_.shapes) {
-    if (code >= seen.size() || seen[code] ||
-        std::ranges::any_of(dictionary.shapes[code].slots, lacks_chunk)) {
-      return corrupt("shape of a block");
-    }
-    seen[code] = true;
+  if (header_.shapes.size() > dictionary.shapes.size() ||
+      (!header_.shapes.empty() && std::ranges::max(header_.shapes) >= dictionary.shapes.size())) {
+    return corrupt("shape of a block");
   }
   return {};
 }
@@ -103,20 +98,7 @@ Result<std::span<const std::uint32_t>> BlockReader::row_shapes() {
   PartDecoder in(bytes);
   std::vector<std::uint32_t> numbers = decode_codes(in, header_.rows(), header_.shapes.size());
   TRY(in.finish("shapes of rows"));
-  std::vector<std::size_t> uses(header_.shapes.size());
-  for (const std::uint32_t number : numbers) ++uses[number];
-  std::uint64_t total_bytes = numbers.size() * sizeof(std::uint32_t);
-  for (std::size_t number = 0; number < uses.size(); ++number) {
-    total_bytes += uses[number] * (shape(number).text_bytes() + shape(number).slots.size());
-  }
-  TRY(context_.budget.reserve(total_bytes));
-  std::vector<std::size_t> sizes(chunks_.size());
-  for (std::size_t number = 0; number < uses.size(); ++number) {
-    for (const Slot& slot : shape(number).slots) {
-      if (slot.has_column()) sizes[chunk_of(slot)] += uses[number];
-    }
-  }
-  for (std::size_t i = 0; i < sizes.size(); ++i) chunks_[i].set_size(sizes[i]);
+  TRY(context_.budget.reserve(numbers.size() * sizeof(std::uint32_t)));
   row_shapes_ = std::move(numbers);
   return row_shapes_;
 }
@@ -130,6 +112,17 @@ Result<std::span<const TimeMs>> BlockReader::row_times() {
   TRY(in.finish("event times"));
   row_times_.assign(times.begin(), times.end());
   return row_times_;
+}
+
+Result<std::span<const std::uint32_t>> BlockReader::message_sizes() {
+  if (message_sizes_.size() == header_.rows()) return message_sizes_;
+  TRY(context_.budget.reserve(header_.rows() * sizeof(std::uint32_t)));
+  TRY_ASSIGN(bytes, context_.read(header_.message_sizes));
+  PartDecoder in(bytes);
+  std::vector<std::uint32_t> sizes = decode_codes(in, header_.rows(), kBatchBytesMax + 1);
+  TRY(in.finish("sizes of messages"));
+  message_sizes_ = std::move(sizes);
+  return message_sizes_;
 }
 
 // ---------------------------------------------------------------- records
@@ -148,6 +141,38 @@ Result<void> BlockReader::prefetch() {
   return {};
 }
 
+Result<void> BlockReader::index_values() {
+  const Dictionary& dictionary = context_.dictionary;
+  TRY(row_shapes());
+  std::vector<std::size_t> uses(header_.shapes.size());
+  for (const std::uint32_t number : row_shapes_) ++uses[number];
+  std::vector<std::size_t> slot_uses(dictionary.slots.size());
+  for (std::size_t number = 0; number < uses.size(); ++number) {
+    // This bounds the size of the records that can be rebuilt, and the work of this loop.
+    TRY(context_.budget.reserve((uses[number] + 1) *
+                                (shape(number).slots.size() + shape(number).suffix.size())));
+    for (const std::uint32_t slot : shape(number).slots) slot_uses[slot] += uses[number];
+  }
+  const auto none = static_cast<std::uint16_t>(chunks_.size());
+  std::vector<std::uint16_t> slot_chunks(slot_uses.size(), none);
+  std::vector<std::size_t> sizes(chunks_.size());
+  std::uint64_t text_bytes = slot_chunks.size() * sizeof none;
+  for (std::size_t number = 0; number < slot_uses.size(); ++number) {
+    if (slot_uses[number] == 0) continue;
+    const Slot& slot = dictionary.slots[number];
+    text_bytes += slot_uses[number] * (slot.name.size() - slot.field_bytes + slot.text.size());
+    if (!slot.has_column()) continue;
+    slot_chunks[number] = chunk_numbers_[slot.column];
+    if (slot_chunks[number] == kNoChunk) return corrupt("shape of a block");
+    sizes[slot_chunks[number]] += slot_uses[number];
+  }
+  TRY(context_.budget.reserve(text_bytes));
+  for (std::size_t i = 0; i < sizes.size(); ++i) chunks_[i].set_size(sizes[i]);
+  slot_chunks_ = std::move(slot_chunks);
+  next_values_.resize(chunks_.size() + 1);
+  return {};
+}
+
 void BlockReader::seek(std::size_t row) {
   const bool forwards = row > next_row_;
   const auto passed =
@@ -156,9 +181,7 @@ void BlockReader::seek(std::size_t row) {
   next_row_ = row;
   const auto pass = [&](std::size_t number, std::size_t rows) {
     const std::size_t step = forwards ? rows : 0 - rows;
-    for (const Slot& slot : shape(number).slots) {
-      if (slot.has_column()) next_values_[chunk_of(slot)] += step;
-    }
+    for (const std::uint32_t slot : shape(number).slots) next_values_[slot_chunks_[slot]] += step;
   };
   if (passed.size() <= 2 * header_.shapes.size()) {
     for (const std::uint32_t number : passed) pass(number, 1);
@@ -193,8 +216,9 @@ Result<void> BlockReader::append_value(ChunkReader& chunk, std::size_t value) {
   return {};
 }
 
-Result<void> BlockReader::rebuild(std::size_t row, Slots slots) {
-  TRY(row_shapes());
+template <class IsWanted>
+Result<void> BlockReader::rebuild(std::size_t row, const IsWanted& is_wanted) {
+  if (next_values_.empty()) TRY(index_values());
   seek(row);
   const Shape& row_shape = shape(row_shapes_[row]);
   text_bytes_ = 0;
@@ -202,33 +226,55 @@ Result<void> BlockReader::rebuild(std::size_t row, Slots slots) {
   // All slots are passed even after an error, so that next_values_ stays in step with next_row_.
   Result<void> outcome;
   yield_point(row_shape.slots.size() * sizeof(Slot));
-  for (const Slot& slot : row_shape.slots) {
-    const std::size_t value = slot.has_column() ? next_values_[chunk_of(slot)]++ : 0;
-    if (!outcome || (slots == Slots::kMessage && !is_in_message(slot.kind))) continue;
+  for (const std::uint32_t number : row_shape.slots) {
+    const Slot& slot = context_.dictionary.slots[number];
+    const std::size_t chunk = slot_chunks_[number];
+    const std::size_t value = next_values_[chunk]++;
+    if (!outcome || !is_wanted(slot)) continue;
     if (!slot.text.empty()) append(slot.text);
-    if (slot.has_column()) {
-      ChunkReader& chunk = chunks_[chunk_of(slot)];
-      if (const auto* const listed = chunk.listed_text(value)) {
+    if (chunk < chunks_.size()) {
+      if (const auto* const listed = chunks_[chunk].listed_text(value)) {
         append(*listed);
-      } else if (auto appended = append_value(chunk, value); !appended) {
+      } else if (auto appended = append_value(chunks_[chunk], value); !appended) {
         outcome = std::move(appended);
       }
     }
-    if (!is_in_message(slot.kind)) slot_ends_.push_back(text_bytes_);
+    if (slot.kind == SlotKind::kKey || is_header(slot.kind))
+      slot_ends_.push_back({.slot = &slot, .end = text_bytes_});
   }
-  append(row_shape.suffix);
   ++next_row_;
   return outcome;
 }
 
-Result<std::string_view> BlockReader::message(std::size_t row) {
-  TRY(rebuild(row, Slots::kMessage));
+Result<std::string_view> BlockReader::object_text(std::size_t row, std::string_view object) {
+  TRY(rebuild(row, [object](const Slot& slot) { return is_part_of(object, slot); }));
+  if (object.empty()) append(shape(row_shapes_[row]).suffix);
+  return std::string_view(text_).substr(0, text_bytes_);
+}
+
+Result<std::string_view> BlockReader::partial_text(std::size_t row, std::string_view object,
+                                                   ValueOf value_of) {
+  TRY_ASSIGN(shapes, row_shapes());
+  text_bytes_ = 0;
+  for (const Slot& slot : context_.dictionary.slots_of(shape(shapes[row]))) {
+    if (!is_part_of(object, slot)) continue;
+    if (text_bytes_ > kBatchBytesMax) return corrupt("size of a record");
+    append(slot.text);
+    if (!slot.has_column()) continue;
+    if (const std::optional<std::size_t> value = value_of(slot)) {
+      TRY(append_value(*find_chunk(slot.column), *value));
+    } else {
+      append({&kOmittedValue, 1});
+    }
+  }
+  if (object.empty()) append(shape(shapes[row]).suffix);
   return std::string_view(text_).substr(0, text_bytes_);
 }
 
 Result<const RecordView*> BlockReader::record(std::size_t row) {
   TRY(row_times());
-  TRY(rebuild(row, Slots::kAll));
+  TRY(rebuild(row, [](const Slot& /*slot*/) { return true; }));
+  append(shape(row_shapes_[row]).suffix);
   fill_record(shape(row_shapes_[row]));
   record_.timestamp = row_times_[row];
   return &record_;
@@ -239,10 +285,10 @@ void BlockReader::fill_record(const Shape& shape) {
   headers_.clear();
   record_.key = std::nullopt;
   std::size_t begin = 0;
-  for (std::size_t i = 0; i < slot_ends_.size(); ++i) {
-    const Slot& slot = shape.slots[i];
-    const Bytes value = text.subspan(begin, slot_ends_[i] - begin);
-    begin = slot_ends_[i];
+  for (const auto& [stored, end] : slot_ends_) {
+    const Slot& slot = *stored;
+    const Bytes value = text.subspan(begin, end - begin);
+    begin = end;
     if (slot.kind == SlotKind::kKey) {
       record_.key = value;
     } else {
@@ -253,7 +299,8 @@ void BlockReader::fill_record(const Shape& shape) {
   }
   record_.headers = headers_;
   record_.value = text.subspan(begin);
-  if (shape.slots.back().kind == SlotKind::kNullMessage) record_.value = std::nullopt;
+  if (context_.dictionary.slots[shape.slots.back()].kind == SlotKind::kNullMessage)
+    record_.value = std::nullopt;
 }
 
 // ---------------------------------------------------------------- batches

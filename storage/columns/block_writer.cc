@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <expected>
 #include <limits>
-#include <map>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -55,18 +54,17 @@ bool same_record(const RecordView& left, const RecordView& right) {
 // What follows from the shapes of some rows.
 struct ShapeSummary {
   std::uint32_t levels = 0;
-  // The number of values in each column.
-  std::map<std::uint16_t, std::size_t> values;
+  // The number of values, by column.
+  std::vector<std::size_t> values;
 };
 
 ShapeSummary summarize(const Dictionary& dictionary, std::span<const std::uint64_t> shapes) {
-  std::map<std::uint64_t, std::size_t> uses;
-  for (const std::uint64_t shape : shapes) ++uses[shape];
-  ShapeSummary summary;
-  for (const auto& [shape, count] : uses) {
-    summary.levels |= level_bit(dictionary.shapes[shape].level());
-    for (const Slot& slot : dictionary.shapes[shape].slots) {
-      if (slot.has_column()) summary.values[slot.column] += count;
+  ShapeSummary summary{.values = std::vector<std::size_t>(dictionary.columns.size())};
+  for (const std::uint64_t code : shapes) {
+    const Shape& shape = dictionary.shapes[code];
+    summary.levels |= level_bit(shape.level);
+    for (const Slot& slot : dictionary.slots_of(shape)) {
+      if (slot.has_column()) ++summary.values[slot.column];
     }
   }
   return summary;
@@ -128,9 +126,10 @@ bool BlockWriter::add_rows(InputBatch& batch) {
     if (!shape) {
       shapes_.resize(first_row);
       times_.resize(first_row);
+      message_sizes_.resize(first_row);
       return false;
     }
-    yield_point((*record)->value.value_or(Bytes()).size());
+    yield_point(message_sizes_.emplace_back((*record)->value.value_or(Bytes()).size()));
     shapes_.push_back(*shape);
     times_.push_back(static_cast<std::uint64_t>((*record)->timestamp));
   }
@@ -138,7 +137,7 @@ bool BlockWriter::add_rows(InputBatch& batch) {
   values_.resize(dictionary.columns.size());
   auto value = values.begin();
   for (const std::uint64_t shape : std::span(shapes_).subspan(first_row)) {
-    for (const Slot& slot : dictionary.shapes[shape].slots) {
+    for (const Slot& slot : dictionary.slots_of(dictionary.shapes[shape])) {
       if (slot.has_column()) values_[slot.column].push_back(*value++);
     }
   }
@@ -199,6 +198,17 @@ Result<void> BlockWriter::write_rows() {
   encode_integers(times_, times);
   TRY_ASSIGN(times_part, region_.append(times));
   header_.row_times = times_part;
+  // The size of a whole message follows from one column, but that of a split one only from all.
+  const Dictionary& dictionary = dictionary_.dictionary();
+  const auto is_split = [&dictionary](std::uint32_t shape) {
+    return is_member(dictionary.slots[dictionary.shapes[shape].slots.back()].kind);
+  };
+  if (dictionary_.version() == FileVersion::k1 || std::ranges::none_of(header_.shapes, is_split))
+    return {};
+  PartEncoder sizes;
+  encode_integers(message_sizes_, sizes);
+  TRY_ASSIGN(sizes_part, region_.append(sizes));
+  header_.message_sizes = sizes_part;
   return {};
 }
 
@@ -322,14 +332,17 @@ void BlockWriter::count_runs() {
     const auto shapes = remaining.first(run.end - run.first);
     remaining = remaining.subspan(shapes.size());
     counts.shapes = count_codes(shapes);
+    for (const std::uint64_t shape : shapes) count_level(dictionary.shapes[shape], 1, counts);
     const ShapeSummary summary = summarize(dictionary, shapes);
     run.levels = summary.levels;
-    for (const auto& [column, count] : summary.values) {
+    for (std::size_t column = 0; column < listed_codes_.size(); ++column) {
+      const std::size_t count = summary.values[column];
       const std::size_t first = std::exchange(next_values[column], next_values[column] + count);
-      if (counts.shapes.empty() || listed_codes_[column].empty()) continue;
+      if (listed_codes_[column].empty()) continue;
       auto values = count_codes(std::span(listed_codes_[column]).subspan(first, count));
-      if (!values.empty())
-        counts.columns.push_back({.column = column, .values = std::move(values)});
+      if (values.empty()) continue;
+      counts.columns.push_back(
+          {.column = static_cast<std::uint16_t>(column), .values = std::move(values)});
     }
   }
 }

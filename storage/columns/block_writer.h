@@ -103,9 +103,10 @@ class BlockWriter {
   bool has_unusual_batch_ = false;
   BlockHeader header_;
   WrittenBlock written_;
-  // For each row, an index into Dictionary::shapes, and the event time.
+  // For each row, an index into Dictionary::shapes, the event time, and the size of the message.
   std::vector<std::uint64_t> shapes_;
   std::vector<std::uint64_t> times_;
+  std::vector<std::uint64_t> message_sizes_;
   // By column.
   std::vector<std::vector<std::string_view>> values_;
   std::vector<std::vector<std::uint64_t>> listed_codes_;

@@ -77,7 +77,8 @@ class ChunkReader {
   [[nodiscard]] const Column& column() const { return column_; }
 
   // The number of values follows from the shapes of the block's rows, and must be set before the
-  // methods below are called. BlockReader::row_shapes() sets it for all chunks.
+  // methods below are called, except load_list(). BlockReader does that only when it rebuilds a
+  // row.
   void set_size(std::size_t values) { size_ = values; }
   [[nodiscard]] std::size_t size() const { return size_; }
 

@@ -34,7 +34,8 @@ Result<std::vector<PartLocation>> list_body_parts(const ColumnReader& source) {
   for (const BlockInfo& block : head.blocks) {
     TRY_ASSIGN(bytes, source.body().read(block.header));
     TRY_ASSIGN(header, decode_block_header(bytes));
-    parts.insert(parts.end(), {block.header, header.row_shapes, header.row_times, header.plain});
+    parts.insert(parts.end(), {block.header, header.row_shapes, header.row_times, header.plain,
+                               header.message_sizes});
     for (const ChunkLocation& chunk : header.chunks) {
       parts.insert(parts.end(), {chunk.codes, chunk.variables});
     }
@@ -81,9 +82,9 @@ Result<PartLocation> copy_metadata(const ColumnReader& source, const storage::Se
     head.frame_pages[page].part = part;
   }
   TRY_ASSIGN(dictionary, source.dictionary());
-  TRY_ASSIGN(part, metadata.append(encode_dictionary(*dictionary)));
+  TRY_ASSIGN(part, metadata.append(encode_dictionary(*dictionary, source.header().version)));
   head.dictionary = part;
-  return metadata.append(encode_head(head));
+  return metadata.append(encode_head(head, source.header().version));
 }
 
 }  // namespace
@@ -99,7 +100,8 @@ Result<std::uint64_t> copy_column_file(const ColumnReader& source,
   }
   RegionWriter metadata(key);
   TRY_ASSIGN(new_head, copy_metadata(source, owner, metadata));
-  FileHeader header{.key = key,
+  FileHeader header{.version = source.header().version,
+                    .key = key,
                     .metadata_bytes = static_cast<std::uint32_t>(metadata.size()),
                     .body_bytes = source.header().body_bytes,
                     .head = new_head,

@@ -80,12 +80,10 @@ bool may_be_json_with_surrogate(const Template& value) {
 Result<bool> scan_for_lone_surrogates(const ColumnReader& reader) {
   TRY_ASSIGN(dictionary, reader.dictionary());
   std::set<std::uint16_t> fields;
-  for (const Shape& shape : dictionary->shapes) {
-    for (const Slot& slot : shape.slots) {
-      // Such a message was never split into members.
-      if (slot.kind == SlotKind::kUnsplitJson) return true;
-      if (slot.kind == SlotKind::kField) fields.insert(slot.column);
-    }
+  for (const Slot& slot : dictionary->slots) {
+    // Such a message was never split into members.
+    if (slot.kind == SlotKind::kUnsplitJson) return true;
+    if (slot.kind == SlotKind::kField) fields.insert(slot.column);
   }
   for (const std::uint16_t column : fields) {
     if (std::ranges::any_of(dictionary->columns[column].templates, may_be_json_with_surrogate))
@@ -122,16 +120,16 @@ Result<std::shared_ptr<const ColumnReader>> ColumnReader::open(std::unique_ptr<s
                                                                std::shared_ptr<ColumnCache> cache) {
   TRY_ASSIGN(header, read_file_header(*file));
   if (!header) return corrupt("header");
-  if (header->version != kColumnFileVersion) {
+  if (!is_supported(header->version)) {
     return fail(Errc::kUnsupported,
-                fmt::format("column file: version {} is not supported; this build reads version {}",
-                            header->version, kColumnFileVersion));
+                fmt::format("column file: version {} is not supported; this build reads 1 and 2",
+                            std::to_underlying(header->version)));
   }
   std::shared_ptr<ColumnReader> reader(new ColumnReader(std::move(file), *header));
   if (cache) reader->metadata_ = cache->find(*header);
   if (!reader->metadata_) {
     TRY_ASSIGN(bytes, reader->read_metadata(header->head));
-    TRY_ASSIGN(head, decode_head(bytes));
+    TRY_ASSIGN(head, decode_head(bytes, header->version));
     reader->metadata_ = std::make_shared<FileMetadata>(*header, std::move(head));
   }
   reader->cache_ = std::move(cache);
@@ -156,7 +154,7 @@ Result<const Dictionary*> ColumnReader::dictionary() const {
   const MutexLock lock(shared.mutex);
   if (!shared.dictionary) {
     TRY_ASSIGN(bytes, read_metadata(shared.head.dictionary));
-    TRY_ASSIGN(decoded, decode_dictionary(bytes));
+    TRY_ASSIGN(decoded, decode_dictionary(bytes, header_.version));
     // The vectors have spare capacity, and the allocator has overhead.
     shared.loaded_bytes += decoded.memory_bytes() * 3 / 2;
     shared.dictionary = std::move(decoded);
@@ -172,7 +170,7 @@ Result<std::span<const RunCounts>> ColumnReader::counts() const {
   const MutexLock lock(shared.mutex);
   if (!shared.counts) {
     TRY_ASSIGN(bytes, body_.read(shared.head.counts));
-    TRY_ASSIGN(decoded, decode_run_counts(bytes, shared.head.runs.size(), *codes));
+    TRY_ASSIGN(decoded, decode_run_counts(bytes, shared.head.runs.size(), *codes, header_.version));
     shared.loaded_bytes += kExpansion * bytes.size() + decoded.size() * sizeof(RunCounts);
     shared.counts = std::move(decoded);
   }

@@ -33,7 +33,7 @@ namespace lignum::columns {
 // that is stored twice fails only if both copies do.
 class ColumnReader {
  public:
-  // Reads the header and the head. Also fails with kUnsupported if the file has another version.
+  // Reads the header and the head. Also fails with kUnsupported if the file has an unknown version.
   // If there is a `cache`, the reader takes what it keeps in memory from there, and puts it there
   // when it is destroyed.
   [[nodiscard]] static Result<std::shared_ptr<const ColumnReader>> open(

@@ -12,6 +12,7 @@
 #include "raft/base/types.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/dictionary_builder.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
@@ -33,6 +34,7 @@ inline constexpr std::size_t kBlockBytesMax = std::size_t{4} << 20;
 struct ColumnWriterOptions {
   // Identifies the entries of the segment; see ColumnReader::key().
   Hash128 key;
+  FileVersion version = FileVersion::k2;
   // Usually columns::key_extractor() of search/filter_keys.h.
   KeyExtractor extractor = {};
   // The uncompressed size of the batches in a block. A larger batch is a block by itself.

@@ -4,12 +4,15 @@
 #include <cstdint>
 #include <optional>
 #include <ranges>
+#include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/columns/variable_list.h"
@@ -67,66 +70,118 @@ Column decode_column(PartDecoder& in, DecodeBudget& budget) {
   return column;
 }
 
-void encode_shape(const Shape& shape, PartEncoder& out) {
+void encode_slot(const Slot& slot, FileVersion version, PartEncoder& out) {
+  out.number(static_cast<std::uint64_t>(slot.kind));
+  out.number(slot.column);
+  out.text(slot.name);
+  out.text(slot.text);
+  if (version == FileVersion::k1) return;
+  out.number(slot.earlier);
+  out.number(slot.field_bytes);
+}
+
+Slot decode_slot(PartDecoder& in, FileVersion version, std::size_t columns) {
+  const SlotKind last = version == FileVersion::k1 ? SlotKind::kComposite : SlotKind::kSplitField;
+  // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): it is bounded.
+  Slot slot{.kind = SlotKind{in.bounded<std::uint8_t>(static_cast<std::uint8_t>(last))},
+            .column = in.bounded<std::uint16_t>(),
+            .name = std::string(in.text()),
+            .text = std::string(in.text())};
+  if (version != FileVersion::k1) {
+    slot.earlier = in.bounded<std::uint16_t>();
+    slot.field_bytes = in.bounded<std::uint16_t>(slot.name.size());
+  }
+  // Version 1.0 stores the origin as a field.
+  if (slot.kind == SlotKind::kField && slot.name.starts_with(kOriginPrefix))
+    slot.kind = SlotKind::kNanos;
+  in.require(slot.column < columns && is_nested(slot.kind) == (slot.field_bytes != 0));
+  return slot;
+}
+
+// Most shapes have their slots in the order of the dictionary, so differences compress well.
+void encode_shape(const Shape& shape, const Dictionary& dictionary, FileVersion version,
+                  PartEncoder& out) {
   out.number(shape.slots.size());
-  for (const Slot& slot : shape.slots) {
-    out.number(static_cast<std::uint64_t>(slot.kind));
-    out.number(slot.column);
-    out.text(slot.name);
-    out.text(slot.text);
+  std::uint64_t previous = 0;
+  for (const std::uint32_t number : shape.slots) {
+    if (version == FileVersion::k1) {
+      encode_slot(dictionary.slots[number], version, out);
+    } else {
+      out.number(number - std::exchange(previous, number));
+    }
   }
   out.text(shape.suffix);
 }
 
 // True if a slot of kind `next` may follow one of kind `previous`.
 bool may_follow(SlotKind previous, SlotKind next) {
+  if (is_nested(previous)) return is_nested(next) || next == SlotKind::kSplitField;
   return is_in_message(previous) ? is_member(previous) && is_member(next) : next != SlotKind::kKey;
 }
 
-Shape decode_shape(PartDecoder& in, std::size_t columns) {
-  Shape shape;
-  shape.slots.resize(in.count(kShapeSlotsMax));
-  const Slot* previous = nullptr;
-  for (Slot& slot : shape.slots) {
-    // NOLINTNEXTLINE(clang-analyzer-optin.core.EnumCastOutOfRange): it is bounded.
-    slot.kind = SlotKind{in.bounded<std::uint8_t>(static_cast<std::uint8_t>(kSlotKindLast))};
-    slot.column = in.bounded<std::uint16_t>();
-    slot.name = in.text();
-    slot.text = in.text();
-    // Version 1.0 stores the origin as a field.
-    if (slot.kind == SlotKind::kField && slot.name.starts_with(kOriginPrefix))
-      slot.kind = SlotKind::kNanos;
-    in.require(slot.column < columns &&
-               (previous == nullptr || may_follow(previous->kind, slot.kind)));
-    previous = &slot;
+// Checks the order of the slots, and Slot::earlier. `uses` is as in ShapeAdder.
+bool is_valid(const Shape& shape, const Dictionary& dictionary, std::span<std::uint16_t> uses) {
+  bool valid = true;
+  std::optional<SlotKind> previous;
+  for (const Slot& slot : dictionary.slots_of(shape)) {
+    valid = valid && (!previous || may_follow(*previous, slot.kind)) &&
+            (!slot.has_column() || slot.earlier == uses[slot.column]++);
+    previous = slot.kind;
   }
-  in.require(previous != nullptr && is_in_message(previous->kind));
-  shape.suffix = in.text();
-  return shape;
+  for (const Slot& slot : dictionary.slots_of(shape)) uses[slot.column] = 0;
+  return valid && previous && is_in_message(*previous);
 }
 
-}  // namespace
-
-std::optional<Level> Shape::level() const {
-  for (const Slot& slot : slots) {
+std::optional<Level> level_of(const Shape& shape, const Dictionary& dictionary) {
+  for (const Slot& slot : dictionary.slots_of(shape)) {
     if (slot.kind == SlotKind::kLevel) return level_from_header(slot.text);
   }
   return std::nullopt;
 }
 
-std::size_t Shape::text_bytes() const {
-  std::size_t bytes = suffix.size();
-  for (const Slot& slot : slots) bytes += slot.name.size() + slot.text.size();
-  return bytes;
+std::size_t shared_shape_bytes(std::size_t slots, std::string_view suffix) {
+  return sizeof(Shape) + slots * sizeof(std::uint32_t) + suffix.size();
 }
 
-std::size_t Shape::memory_bytes() const {
-  return sizeof(Shape) + slots.size() * sizeof(Slot) + text_bytes();
+void decode_shapes_of_version_1(PartDecoder& in, DecodeBudget& budget, Dictionary& dictionary) {
+  ShapeAdder adder(dictionary);
+  std::vector<Slot> slots;
+  for (std::size_t left = in.count(kDictionaryBytesMax); left > 0; --left) {
+    slots.resize(in.count(kShapeSlotsMax));
+    for (Slot& slot : slots) slot = decode_slot(in, FileVersion::k1, dictionary.columns.size());
+    const std::string_view suffix = in.text();
+    if (!in.require(budget.reserve(shape_bytes(slots, suffix, FileVersion::k1)).has_value())) break;
+    adder.add(slots, suffix);
+  }
 }
+
+void decode_shapes(PartDecoder& in, DecodeBudget& budget, Dictionary& dictionary) {
+  for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
+    dictionary.slots.push_back(decode_slot(in, FileVersion::k2, dictionary.columns.size()));
+    in.require(budget.reserve(dictionary.slots.back().memory_bytes()).has_value());
+  }
+  for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
+    Shape& shape = dictionary.shapes.emplace_back();
+    shape.slots.resize(in.count(kShapeSlotsMax));
+    std::uint64_t previous = 0;
+    for (std::uint32_t& number : shape.slots) {
+      previous += in.number();
+      in.require(previous < dictionary.slots.size());
+      number = static_cast<std::uint32_t>(previous);
+    }
+    shape.suffix = in.text();
+    if (in.require(
+            budget.reserve(shared_shape_bytes(shape.slots.size(), shape.suffix)).has_value()))
+      shape.level = level_of(shape, dictionary);
+  }
+}
+
+}  // namespace
 
 std::size_t Dictionary::memory_bytes() const {
   std::size_t bytes = 0;
-  for (const Shape& shape : shapes) bytes += shape.memory_bytes();
+  for (const Slot& slot : slots) bytes += slot.memory_bytes();
+  for (const Shape& shape : shapes) bytes += shared_shape_bytes(shape.slots.size(), shape.suffix);
   for (const Column& column : columns) {
     for (const Template& each : column.templates | std::views::drop(1)) {
       bytes += each.memory_bytes();
@@ -135,26 +190,61 @@ std::size_t Dictionary::memory_bytes() const {
   return bytes;
 }
 
-PartEncoder encode_dictionary(const Dictionary& dictionary) {
+std::size_t shape_bytes(std::span<const Slot> slots, std::string_view suffix, FileVersion version) {
+  if (version != FileVersion::k1) return shared_shape_bytes(slots.size(), suffix);
+  // The sizes of these structures in Lignum 1.0, which rejects a dictionary that exceeds the limit.
+  constexpr std::size_t kShapeBytes = 56;
+  constexpr std::size_t kSlotBytes = 72;
+  std::size_t bytes = kShapeBytes + suffix.size();
+  for (const Slot& slot : slots) bytes += kSlotBytes + slot.name.size() + slot.text.size();
+  return bytes;
+}
+
+std::size_t ShapeAdder::add(std::span<Slot> slots, std::string_view suffix) {
+  Shape& shape = dictionary_.shapes.emplace_back();
+  shape.slots.reserve(slots.size());
+  std::size_t new_bytes = 0;
+  PartEncoder key;
+  for (Slot& slot : slots) {
+    slot.earlier = slot.has_column() ? uses_[slot.column]++ : 0;
+    key.clear();
+    encode_slot(slot, FileVersion::k2, key);
+    const auto next = static_cast<std::uint32_t>(dictionary_.slots.size());
+    if (shape.slots.emplace_back(numbers_.find(text_of(key.bytes())).value_or(next)) != next)
+      continue;
+    numbers_.insert(text_of(key.bytes()), next);
+    new_bytes += dictionary_.slots.emplace_back(slot).memory_bytes();
+  }
+  for (const Slot& slot : slots) uses_[slot.column] = 0;
+  shape.suffix = suffix;
+  shape.level = level_of(shape, dictionary_);
+  return new_bytes;
+}
+
+PartEncoder encode_dictionary(const Dictionary& dictionary, FileVersion version) {
   PartEncoder out;
   out.number(dictionary.columns.size());
   for (const Column& column : dictionary.columns) encode_column(column, out);
+  if (version != FileVersion::k1) {
+    out.number(dictionary.slots.size());
+    for (const Slot& slot : dictionary.slots) encode_slot(slot, version, out);
+  }
   out.number(dictionary.shapes.size());
-  for (const Shape& shape : dictionary.shapes) encode_shape(shape, out);
+  for (const Shape& shape : dictionary.shapes) encode_shape(shape, dictionary, version, out);
   return out;
 }
 
-Result<Dictionary> decode_dictionary(Bytes bytes) {
+Result<Dictionary> decode_dictionary(Bytes bytes, FileVersion version) {
   PartDecoder in(bytes);
   DecodeBudget budget(kDictionaryBytesMax);
   Dictionary dictionary;
   for (std::size_t left = in.count(kColumnsMax); left > 0 && in.ok(); --left) {
     dictionary.columns.push_back(decode_column(in, budget));
   }
-  for (std::size_t left = in.count(kDictionaryBytesMax); left > 0 && in.ok(); --left) {
-    dictionary.shapes.push_back(decode_shape(in, dictionary.columns.size()));
-    in.require(budget.reserve(dictionary.shapes.back().memory_bytes()).has_value());
-  }
+  (version == FileVersion::k1 ? decode_shapes_of_version_1 : decode_shapes)(in, budget, dictionary);
+  std::vector<std::uint16_t> uses(dictionary.columns.size());
+  for (const Shape& shape : dictionary.shapes)
+    in.require(in.ok() && is_valid(shape, dictionary, uses));
   TRY(in.finish("dictionary"));
   return dictionary;
 }

@@ -13,10 +13,12 @@
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/json_splitter.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
 #include "storage/text/short_bytes.h"
@@ -37,9 +39,15 @@ char* write_with_length(std::string_view text, char* out) {
   return copy_short(text, out + sizeof length);
 }
 
-SlotKind slot_kind_of(JsonMember::Type type) {
-  if (type == JsonMember::Type::kString) return SlotKind::kString;
-  return type == JsonMember::Type::kLiteral ? SlotKind::kLiteral : SlotKind::kComposite;
+// The kinds of members are in the order of their types, and `first` is that of a string.
+SlotKind slot_kind_of(JsonMember::Type type, SlotKind first) {
+  return static_cast<SlotKind>(std::to_underlying(first) + std::to_underlying(type));
+}
+
+// Searches treat the names of the other fields specially.
+bool may_split_field(std::string_view name) {
+  return !name.empty() && name.size() <= kJsonPathBytesMax && name != kLevelHeader &&
+         name != kPositionField;
 }
 
 // Returns the template from the start of the last word before the placeholder at `at`, up to and
@@ -54,7 +62,8 @@ std::string_view context_of(std::string_view text, std::size_t at) {
 
 }  // namespace
 
-DictionaryBuilder::DictionaryBuilder(const DictionaryLimits& limits) : limits_(limits) {
+DictionaryBuilder::DictionaryBuilder(const DictionaryLimits& limits, FileVersion version)
+    : limits_(limits), version_(version) {
   CHECK(limits.shapes_bytes_max + limits.templates_bytes_max <= kDictionaryBytesMax);
   CHECK(limits.columns_max >= 1 && limits.columns_max <= kColumnsMax);
 }
@@ -63,110 +72,153 @@ DictionaryBuilder::DictionaryBuilder(const DictionaryLimits& limits) : limits_(l
 
 std::optional<std::uint32_t> DictionaryBuilder::split(const RecordView& record,
                                                       std::vector<std::string_view>& values) {
-  split_key_and_headers(record, values);
-  const std::string_view message = text_of(record.value.value_or(Bytes()));
-  SlotKind kind = record.value ? SlotKind::kMessage : SlotKind::kNullMessage;
-  if (message.starts_with('{')) {
-    const std::size_t headers_end = signature_.size();
-    if (const auto shape = shape_with_members(message)) {
-      values.insert(values.end(), json_.values().begin(), json_.values().end());
-      return shape;
-    }
-    signature_.resize(headers_end);
-    kind = SlotKind::kUnsplitJson;
+  const std::size_t earlier_values = values.size();
+  Splitting splitting = version_ == FileVersion::k1 ? Splitting::kMessage : Splitting::kAll;
+  while (true) {
+    scan(record, splitting, values);
+    if (const auto known = shapes_.find({signature_.data(), signature_bytes_})) return known;
+    if (const auto added = add_shape(); added || splitting == Splitting::kNothing) return added;
+    splitting = nested_members_ != 0 ? Splitting::kMessage : Splitting::kNothing;
+    values.resize(earlier_values);
   }
-  values.push_back(message);
-  return shape_with_message(kind);
 }
 
-void DictionaryBuilder::split_key_and_headers(const RecordView& record,
-                                              std::vector<std::string_view>& values) {
+void DictionaryBuilder::scan(const RecordView& record, Splitting splitting,
+                             std::vector<std::string_view>& values) {
   slots_.clear();
+  signature_bytes_ = nested_members_ = 0;
   if (record.key) {
-    slots_.push_back({.kind = SlotKind::kKey});
+    add_slot({.kind = SlotKind::kKey});
     values.push_back(text_of(*record.key));
   }
   bool has_level = false;
   for (const HeaderView& header : record.headers) {
-    const std::string_view value = text_of(header.value.value_or(Bytes()));
-    if (!has_level && header.level()) {
-      has_level = true;
-      slots_.push_back({.kind = SlotKind::kLevel, .name = header.key, .text = value});
+    if (has_level || !header.level()) {
+      scan_header(header, splitting, values);
       continue;
     }
-    const SlotKind kind = header.value ? SlotKind::kField : SlotKind::kNullField;
-    slots_.push_back({.kind = nanos_in(header) || is_origin(header) ? SlotKind::kNanos : kind,
-                      .name = header.key});
-    values.push_back(value);
+    has_level = true;
+    const std::string_view level = text_of(header.value.value_or(Bytes()));
+    add_slot({.kind = SlotKind::kLevel, .name = header.key, .text = level}, level);
   }
-  std::size_t bytes_max = 0;
+  const std::string_view message = text_of(record.value.value_or(Bytes()));
+  const bool is_json = message.starts_with('{');
+  if (is_json && splitting != Splitting::kNothing && json_.split(message)) {
+    add_slot({.kind = SlotKind::kString, .text = message}, json_.skeleton());
+    values.insert(values.end(), json_.values().begin(), json_.values().end());
+    return;
+  }
+  const SlotKind kind = record.value ? SlotKind::kMessage : SlotKind::kNullMessage;
+  add_slot({.kind = is_json ? SlotKind::kUnsplitJson : kind});
+  values.push_back(message);
+}
+
+void DictionaryBuilder::scan_header(const HeaderView& header, Splitting splitting,
+                                    std::vector<std::string_view>& values) {
+  const std::string_view value = text_of(header.value.value_or(Bytes()));
+  SlotKind kind = header.value ? SlotKind::kField : SlotKind::kNullField;
+  if (nanos_in(header) || is_origin(header)) kind = SlotKind::kNanos;
+  // A member knows its field only by the name.
+  const auto is_namesake = [&](const SlotView& slot) {
+    return slot.kind == SlotKind::kSplitField && slot.name == header.key;
+  };
+  if (splitting == Splitting::kAll && kind == SlotKind::kField && value.starts_with('{') &&
+      may_split_field(header.key) && std::ranges::none_of(slots_, is_namesake) &&
+      json_.split(value) && nested_members_ + json_.values().size() <= kJsonMembersMax) {
+    nested_members_ += json_.values().size();
+    add_slot({.kind = SlotKind::kSplitField, .name = header.key, .text = value}, json_.skeleton());
+    values.insert(values.end(), json_.values().begin(), json_.values().end());
+    return;
+  }
+  add_slot({.kind = kind, .name = header.key});
+  values.push_back(value);
+}
+
+void DictionaryBuilder::add_slot(const SlotView& slot, std::string_view detail) {
+  slots_.push_back(slot);
+  const std::size_t bytes_max =
+      signature_bytes_ + 1 + 2 * sizeof(std::uint32_t) + slot.name.size() + detail.size();
+  if (signature_.size() < bytes_max) signature_.resize(2 * bytes_max);
+  char* out = &signature_[signature_bytes_];
+  *out++ = static_cast<char>(slot.kind);
+  out = write_with_length(slot.name, out);
+  // The kind tells whether there is one.
+  if (!detail.empty()) out = write_with_length(detail, out);
+  signature_bytes_ = static_cast<std::size_t>(out - signature_.data());
+}
+
+// Objects whose names are data, such as IDs, have a new shape in every record. They must leave
+// space for the shapes of other records, and their fields must leave columns for other names.
+std::size_t DictionaryBuilder::shapes_bytes_max() const {
+  const std::size_t eighth = limits_.shapes_bytes_max / 8;
+  if (nested_members_ != 0) return states_.size() <= kColumnsMax / 2 ? 6 * eighth : 0;
+  if (slots_.back().kind != SlotKind::kString) return limits_.shapes_bytes_max;
+  return (version_ == FileVersion::k1 ? 4 : 7) * eighth;
+}
+
+std::optional<std::uint32_t> DictionaryBuilder::add_shape() {
+  const std::size_t bytes_max = shapes_bytes_max();
+  if (shapes_bytes_ + signature_bytes_ > bytes_max) return std::nullopt;
+  std::vector<Slot> slots;
+  std::string suffix;
   for (const SlotView& slot : slots_) {
-    bytes_max += 1 + 2 * sizeof(std::uint32_t) + slot.name.size() + slot.text.size();
+    std::optional<std::string> text =
+        slot.kind == SlotKind::kSplitField || slot.kind == SlotKind::kString
+            ? add_members(slot, slots)
+            : std::string(slot.text);
+    if (!text) return std::nullopt;
+    if (slot.kind == SlotKind::kString) {
+      suffix = *std::move(text);
+    } else {
+      slots.push_back(
+          {.kind = slot.kind, .name = std::string(slot.name), .text = *std::move(text)});
+    }
   }
-  signature_.resize(bytes_max);
-  char* out = signature_.data();
-  for (const SlotView& slot : slots_) {
-    *out++ = static_cast<char>(slot.kind);
-    out = write_with_length(slot.name, out);
-    if (slot.kind == SlotKind::kLevel) out = write_with_length(slot.text, out);
+  // Only the writer has the signatures, but they are larger than the shapes of version 2.
+  const bool shares_slots = version_ != FileVersion::k1;
+  const std::size_t bytes =
+      shape_bytes(slots, suffix, version_) + (shares_slots ? signature_bytes_ / 2 : 0);
+  std::size_t slot_bytes = 0;
+  for (const Slot& slot : slots) slot_bytes += shares_slots ? slot.memory_bytes() : 0;
+  if (shapes_bytes_ + bytes + slot_bytes > bytes_max) {
+    // Otherwise every further record would be described in vain.
+    if (slots.size() > slots_.size()) shapes_bytes_ = std::min(shapes_bytes_ + bytes, bytes_max);
+    return std::nullopt;
   }
-  signature_.resize(static_cast<std::size_t>(out - signature_.data()));
-}
-
-std::optional<std::uint32_t> DictionaryBuilder::shape_with_members(std::string_view message) {
-  if (!json_.split(message)) return std::nullopt;
-  signature_ += json_.skeleton();
-  if (const auto known = shapes_.find(signature_)) return known;
-  const std::size_t bytes_max = limits_.shapes_bytes_max / 2;
-  if (shapes_bytes_ + signature_.size() > bytes_max) return std::nullopt;
-  std::optional<std::vector<JsonMember>> members = json_.describe(message);
-  if (!members) return std::nullopt;
-  Shape shape = begin_shape();
-  std::string_view skeleton = json_.skeleton();
-  for (JsonMember& member : *members) {
-    const std::size_t placeholder = skeleton.find(kSkeletonPlaceholder);
-    shape.slots.push_back({.kind = slot_kind_of(member.type),
-                           .name = std::move(member.path),
-                           .text = std::string(skeleton.substr(0, placeholder))});
-    skeleton.remove_prefix(placeholder + 2);
-  }
-  shape.suffix = skeleton;
-  return add_shape(std::move(shape), bytes_max);
-}
-
-std::optional<std::uint32_t> DictionaryBuilder::shape_with_message(SlotKind kind) {
-  signature_ += static_cast<char>(kind);
-  if (const auto known = shapes_.find(signature_)) return known;
-  Shape shape = begin_shape();
-  shape.slots.push_back({.kind = kind});
-  return add_shape(std::move(shape), limits_.shapes_bytes_max);
-}
-
-Shape DictionaryBuilder::begin_shape() const {
-  Shape shape;
-  for (const SlotView& slot : slots_) {
-    shape.slots.push_back(
-        {.kind = slot.kind, .name = std::string(slot.name), .text = std::string(slot.text)});
-  }
-  return shape;
-}
-
-std::optional<std::uint32_t> DictionaryBuilder::add_shape(Shape shape, std::size_t bytes_max) {
-  if (shapes_bytes_ + shape.memory_bytes() > bytes_max) return std::nullopt;
-  shapes_bytes_ += shape.memory_bytes();
-  for (Slot& slot : shape.slots) {
+  for (Slot& slot : slots) {
     if (slot.has_column()) slot.column = column_of(slot);
   }
   const auto code = static_cast<std::uint32_t>(dictionary_.shapes.size());
-  dictionary_.shapes.push_back(std::move(shape));
-  shapes_.insert(signature_, code);
+  const std::size_t new_slot_bytes = adder_.add(slots, suffix);
+  shapes_bytes_ += bytes + (shares_slots ? new_slot_bytes : 0);
+  shapes_.insert({signature_.data(), signature_bytes_}, code);
   return code;
+}
+
+std::optional<std::string> DictionaryBuilder::add_members(const SlotView& object,
+                                                          std::vector<Slot>& slots) {
+  std::optional<std::vector<JsonMember>> members = json_.describe(object.text);
+  if (!members) return std::nullopt;
+  const bool is_message = object.kind == SlotKind::kString;
+  const std::string prefix = is_message ? "" : std::string(object.name) + '.';
+  std::string_view skeleton = json_.skeleton();
+  for (const JsonMember& member : *members) {
+    const std::size_t placeholder = skeleton.find(kSkeletonPlaceholder);
+    slots.push_back({.kind = slot_kind_of(member.type,
+                                          is_message ? SlotKind::kString : SlotKind::kNestedString),
+                     .field_bytes = static_cast<std::uint16_t>(object.name.size()),
+                     .name = prefix + member.path,
+                     .text = std::string(skeleton.substr(0, placeholder))});
+    skeleton.remove_prefix(placeholder + 2);
+  }
+  return std::string(skeleton);
 }
 
 std::uint16_t DictionaryBuilder::column_of(const Slot& slot) {
   // A header and a member of the same name have separate columns.
   SlotKind family = slot.kind;
   if (is_header(slot.kind)) family = SlotKind::kField;
+  if (is_nested(slot.kind)) family = SlotKind::kNestedString;
   if (is_in_message(slot.kind)) {
     family = is_member(slot.kind) ? SlotKind::kString : SlotKind::kMessage;
   }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/json_splitter.h"
 #include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
@@ -20,11 +21,11 @@
 
 namespace lignum::columns {
 
-// The writer's limits for the size of a dictionary. Sizes count as in Dictionary::memory_bytes().
-// `shapes_bytes_max` and `templates_bytes_max` must not add up to more than kDictionaryBytesMax.
+// The writer's limits for the size of a dictionary. Sizes count as for kDictionaryBytesMax.
+// `shapes_bytes_max` and `templates_bytes_max` must not add up to more than that.
 struct DictionaryLimits {
-  // Once half of it is used, JSON messages with a new skeleton are no longer split. Once all of it
-  // is used, batches with a new shape are stored plain.
+  // As it is used up, records with a new shape first keep their fields whole, and then also their
+  // message. Once all of it is used, batches with a new shape are stored plain.
   std::size_t shapes_bytes_max = std::size_t{8} << 20;
   // Beyond these, values with a new template are stored verbatim.
   std::size_t templates_bytes_max = std::size_t{8} << 20;
@@ -38,10 +39,13 @@ struct DictionaryLimits {
 // Not thread-safe.
 class DictionaryBuilder {
  public:
-  explicit DictionaryBuilder(const DictionaryLimits& limits);
+  DictionaryBuilder(const DictionaryLimits& limits, FileVersion version);
+  DictionaryBuilder(const DictionaryBuilder&) = delete;
+  DictionaryBuilder& operator=(const DictionaryBuilder&) = delete;
 
   [[nodiscard]] const Dictionary& dictionary() const { return dictionary_; }
-  // As Dictionary::memory_bytes(), in constant time.
+  [[nodiscard]] FileVersion version() const { return version_; }
+  // What the dictionary counts toward its limits.
   [[nodiscard]] std::size_t memory_bytes() const { return shapes_bytes_ + templates_bytes_; }
 
   // Returns the shape of the record, and appends a value to `values` for each slot that has a
@@ -68,24 +72,37 @@ class DictionaryBuilder {
     std::size_t listed_values = 0;
   };
 
-  // Fills slots_, and starts signature_.
-  void split_key_and_headers(const RecordView& record, std::vector<std::string_view>& values);
-  [[nodiscard]] std::optional<std::uint32_t> shape_with_members(std::string_view message);
-  [[nodiscard]] std::optional<std::uint32_t> shape_with_message(SlotKind kind);
-  [[nodiscard]] Shape begin_shape() const;
-  [[nodiscard]] std::optional<std::uint32_t> add_shape(Shape shape, std::size_t bytes_max);
-  [[nodiscard]] std::uint16_t column_of(const Slot& slot);
-  [[nodiscard]] std::uint16_t list_of(std::uint16_t column, std::string_view context);
+  // What is split into members, if it is a JSON object.
+  enum class Splitting : std::uint8_t { kNothing, kMessage, kAll };
 
-  // A slot of the current record that precedes its message.
+  // A slot of the current record, before it is split into members.
   struct SlotView {
     SlotKind kind = SlotKind::kField;
     std::string_view name = {};
+    // The value of a level, or of a slot that is split: kSplitField, or kString for the message.
     std::string_view text = {};
   };
 
+  // Sets slots_ and signature_, and appends the values.
+  void scan(const RecordView& record, Splitting splitting, std::vector<std::string_view>& values);
+  void scan_header(const HeaderView& header, Splitting splitting,
+                   std::vector<std::string_view>& values);
+  // Appends to slots_ and signature_. `detail` is what identifies the slot besides its name.
+  void add_slot(const SlotView& slot, std::string_view detail = {});
+  // Adds the shape of the last scan(). Returns nothing if it is too large, or if its members cannot
+  // be described.
+  [[nodiscard]] std::optional<std::uint32_t> add_shape();
+  [[nodiscard]] std::size_t shapes_bytes_max() const;
+  // Appends the members of a split slot, and returns the text after their last value.
+  [[nodiscard]] std::optional<std::string> add_members(const SlotView& object,
+                                                       std::vector<Slot>& slots);
+  [[nodiscard]] std::uint16_t column_of(const Slot& slot);
+  [[nodiscard]] std::uint16_t list_of(std::uint16_t column, std::string_view context);
+
   const DictionaryLimits limits_;
+  const FileVersion version_;
   Dictionary dictionary_;
+  ShapeAdder adder_{dictionary_};
   std::deque<ColumnState> states_;
   StringTable columns_;
   // By signature, a string that identifies a shape and is cheap to build.
@@ -95,7 +112,11 @@ class DictionaryBuilder {
 
   JsonSplitter json_;
   std::vector<SlotView> slots_;
+  // Only signature_bytes_ of the buffer are used.
   std::string signature_;
+  std::size_t signature_bytes_ = 0;
+  // The number of members that the fields of the current record have.
+  std::size_t nested_members_ = 0;
 };
 
 }  // namespace lignum::columns

@@ -60,7 +60,7 @@ FileBuilder::FileBuilder(ColumnWriterOptions options, FileContent content)
       content_(content),
       metadata_(options_.key),
       body_(options_.key),
-      dictionary_(options_.dictionary),
+      dictionary_(options_.dictionary, options_.version),
       filter_(options_.filter_keys_max) {
   CHECK(options_.block_bytes <= kBlockBytesMax);
   head_.splitter_version = kSplitterVersion;
@@ -99,7 +99,7 @@ Result<void> FileBuilder::add(InputBatch batch) {
 }
 
 std::size_t FileBuilder::memory_bytes() const {
-  // The builder also has each shape and template as a key, and the dictionary is read back.
+  // The builder also has each slot, shape and template as a key, and the dictionary is read back.
   constexpr std::size_t kDictionaryCopies = 3;
   return body_.size() + metadata_.size() + filter_.memory_bytes() +
          kDictionaryCopies * (dictionary_.memory_bytes() + head_.runs.size() * sizeof(Run));
@@ -124,13 +124,16 @@ Result<void> FileBuilder::finish_block() {
       filter_.add_block(written.keys.keys) && written.has_keys && options_.extractor.extract;
   head_.blocks.push_back(
       {.header = written.header, .has_keys = has_keys, .omitted_keys = written.keys.omitted});
+  if (options_.version != FileVersion::k1)
+    head_.blocks.back().id_bytes_max = written.keys.id_bytes_max;
   return {};
 }
 
 Result<FileHeader> FileBuilder::finish() {
   TRY(finish_block());
   TRY_ASSIGN(head, write_metadata());
-  return FileHeader{.key = options_.key,
+  return FileHeader{.version = options_.version,
+                    .key = options_.key,
                     .metadata_bytes = static_cast<std::uint32_t>(metadata_.size()),
                     .body_bytes = body_.size(),
                     .head = head,
@@ -139,19 +142,20 @@ Result<FileHeader> FileBuilder::finish() {
 }
 
 Result<PartLocation> FileBuilder::write_metadata() {
-  TRY_ASSIGN(counts, body_.append(encode_run_counts(counts_)));
+  TRY_ASSIGN(counts, body_.append(encode_run_counts(counts_, options_.version)));
   head_.counts = counts;
   head_.filter = filter_.write(body_);
 
-  TRY_ASSIGN(dictionary, metadata_.append(encode_dictionary(dictionary_.dictionary())));
+  const FileVersion version = options_.version;
+  TRY_ASSIGN(dictionary, metadata_.append(encode_dictionary(dictionary_.dictionary(), version)));
   head_.dictionary = dictionary;
   TRY_ASSIGN(dictionary_bytes, metadata_.read(dictionary));
-  if (decode_dictionary(dictionary_bytes) != dictionary_.dictionary()) {
+  if (decode_dictionary(dictionary_bytes, version) != dictionary_.dictionary()) {
     return differs_when_read_back("the dictionary");
   }
-  TRY_ASSIGN(head, metadata_.append(encode_head(head_)));
+  TRY_ASSIGN(head, metadata_.append(encode_head(head_, version)));
   TRY_ASSIGN(head_bytes, metadata_.read(head));
-  if (decode_head(head_bytes) != head_) return differs_when_read_back("the head");
+  if (decode_head(head_bytes, version) != head_) return differs_when_read_back("the head");
   return head;
 }
 

@@ -126,7 +126,7 @@ std::uint64_t FileHeader::file_bytes() const { return second_metadata().end() + 
 std::array<std::byte, kFileHeaderBytes> encode_file_header(const FileHeader& header) {
   std::array<std::byte, kFileHeaderBytes> out{};
   store_le<std::uint32_t>(out, 0, kColumnFileMagic);
-  store_le<std::uint32_t>(out, 8, header.version);
+  store_le<std::uint32_t>(out, 8, std::to_underlying(header.version));
   store_le<std::uint32_t>(out, 12, header.metadata_bytes);
   store_le<std::uint64_t>(out, 16, header.key.low);
   store_le<std::uint64_t>(out, 24, header.key.high);
@@ -146,7 +146,7 @@ std::optional<FileHeader> decode_file_header(Bytes bytes) {
     return std::nullopt;
   }
   const FileHeader header{
-      .version = load_le<std::uint32_t>(bytes, 8),
+      .version = FileVersion{load_le<std::uint32_t>(bytes, 8)},
       .key = {.low = load_le<std::uint64_t>(bytes, 16), .high = load_le<std::uint64_t>(bytes, 24)},
       .metadata_bytes = load_le<std::uint32_t>(bytes, 12),
       .body_bytes = load_le<std::uint64_t>(bytes, 32),
@@ -155,7 +155,7 @@ std::optional<FileHeader> decode_file_header(Bytes bytes) {
                .bytes = load_le<std::uint32_t>(bytes, 52)},
       .metadata_crc = load_le<std::uint32_t>(bytes, 56),
       .body_crc = load_le<std::uint32_t>(bytes, 60)};
-  if (header.version == kColumnFileVersion && header.body_bytes > kBodyBytesMax) {
+  if (is_supported(header.version) && header.body_bytes > kBodyBytesMax) {
     return std::nullopt;
   }
   return header;
@@ -168,7 +168,7 @@ std::span<const Run> Head::runs_of(ShardKey shard, Offset from) const {
   return {std::ranges::upper_bound(of_shard, from, {}, &Run::end), of_shard.end()};
 }
 
-PartEncoder encode_head(const Head& head) {
+PartEncoder encode_head(const Head& head, FileVersion version) {
   PartEncoder out;
   out.number(head.splitter_version);
   out.number(head.keys_version);
@@ -186,6 +186,7 @@ PartEncoder encode_head(const Head& head) {
     out.location(block.header);
     out.number(block.has_keys ? 1 : 0);
     out.number(block.omitted_keys);
+    if (version != FileVersion::k1) out.number(block.id_bytes_max.value_or(UINT32_MAX));
   }
   out.location(head.counts);
   out.location(head.filter.first);
@@ -194,7 +195,7 @@ PartEncoder encode_head(const Head& head) {
   return out;
 }
 
-Result<Head> decode_head(Bytes bytes) {
+Result<Head> decode_head(Bytes bytes, FileVersion version) {
   PartDecoder in(bytes);
   Head head;
   head.splitter_version = in.bounded<std::uint32_t>();
@@ -214,6 +215,7 @@ Result<Head> decode_head(Bytes bytes) {
     head.blocks.push_back({.header = in.location(),
                            .has_keys = in.bounded<std::uint8_t>(1) == 1,
                            .omitted_keys = in.bounded<std::uint32_t>()});
+    if (version != FileVersion::k1) head.blocks.back().id_bytes_max = in.bounded<std::uint32_t>();
   }
   head.counts = in.location();
   head.filter.first = in.location();

@@ -22,16 +22,31 @@
 #include "raft/base/types.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/part_codec.h"
+#include "storage/format/feature_level.h"
 
 namespace lignum::columns {
 
-inline constexpr std::uint32_t kColumnFileVersion = 1;
+// The numbers are stored on disk.
+// NOLINTNEXTLINE(performance-enum-size): a header may have any version.
+enum class FileVersion : std::uint32_t {
+  k1 = 1,
+  // Since feature level 2. Shapes share slots, fields are split, and blocks have
+  // BlockInfo::id_bytes_max.
+  k2 = 2,
+};
+[[nodiscard]] constexpr FileVersion file_version_at(FeatureLevel level) {
+  return level < kSplitFieldsLevel ? FileVersion::k1 : FileVersion::k2;
+}
+[[nodiscard]] constexpr bool is_supported(FileVersion version) {
+  return version == FileVersion::k1 || version == FileVersion::k2;
+}
+
 inline constexpr std::size_t kFileHeaderBytes = 64;
 // Limit for the size of the plain segment. It bounds the number of frames, runs and pages.
 inline constexpr std::uint64_t kPlainSegmentBytesMax = std::uint64_t{256} << 20;
 
 struct FileHeader {
-  std::uint32_t version = kColumnFileVersion;
+  FileVersion version = FileVersion::k2;
   // Identifies the entries of the segment, as storage::search_index_key() does.
   Hash128 key;
   std::uint32_t metadata_bytes = 0;
@@ -79,6 +94,8 @@ struct BlockInfo {
   bool has_keys = false;
   // RecordKeys::omitted of all its records.
   std::uint32_t omitted_keys = 0;
+  // RecordKeys::id_bytes_max of all its records. Version 1 does not store it.
+  std::optional<std::uint32_t> id_bytes_max = std::nullopt;
   friend bool operator==(const BlockInfo&, const BlockInfo&) = default;
 };
 
@@ -125,8 +142,8 @@ struct Head {
   friend bool operator==(const Head&, const Head&) = default;
 };
 
-[[nodiscard]] PartEncoder encode_head(const Head& head);
+[[nodiscard]] PartEncoder encode_head(const Head& head, FileVersion version);
 // Fails with kCorrupt if a limit or an order above is violated.
-[[nodiscard]] Result<Head> decode_head(Bytes bytes);
+[[nodiscard]] Result<Head> decode_head(Bytes bytes, FileVersion version);
 
 }  // namespace lignum::columns

@@ -21,6 +21,7 @@ namespace {
 ColumnWriterOptions builder_options(IndexWriter::Options options) {
   ColumnWriterOptions result = options_within(options.memory_bytes_max);
   result.key = options.key;
+  result.version = options.version;
   result.extractor = std::move(options.extractor);
   result.check_cancelled = std::move(options.check_cancelled);
   return result;

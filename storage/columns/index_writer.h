@@ -13,6 +13,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/file_builder.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 
 namespace lignum::columns {
@@ -23,6 +24,7 @@ class IndexWriter {
   struct Options {
     // As in ColumnWriterOptions.
     Hash128 key;
+    FileVersion version = FileVersion::k2;
     KeyExtractor extractor = {};
     std::function<Result<void>()> check_cancelled = {};
     // The approximate limit for the writer's memory, which includes the file. It also determines

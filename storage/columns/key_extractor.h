@@ -18,6 +18,8 @@ struct RecordKeys {
   std::vector<std::uint64_t> keys;
   // A bit for each class of keys of which one was left out. The KeyExtractor defines the classes.
   std::uint32_t omitted = 0;
+  // The length of the longest word that may contain an ID, as the KeyExtractor defines that.
+  std::uint32_t id_bytes_max = 0;
 };
 
 // Derives the keys of records. It is passed to the writer, because keys depend on the query

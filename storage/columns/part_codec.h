@@ -50,6 +50,10 @@ class PartEncoder {
   void text(std::string_view value);
   void raw(Bytes bytes) { bytes_.insert(bytes_.end(), bytes.begin(), bytes.end()); }
   void location(const PartLocation& part);
+  void clear() {
+    bytes_.clear();
+    section_limits_.clear();
+  }
   // Adds `count` zero bytes for the caller to fill. The result is valid until the next write.
   [[nodiscard]] std::span<std::byte> extend(std::size_t count);
   // As extend(), for bytes whose distribution differs from that of their neighbors. If there are

@@ -10,7 +10,9 @@
 #include "raft/base/payload.h"
 #include "raft/base/yield_point.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
+#include "storage/format/level.h"
 
 namespace lignum::columns {
 
@@ -56,10 +58,18 @@ std::vector<CodeCount> count_codes(std::span<const std::uint64_t> codes) {
   return counts;
 }
 
-PartEncoder encode_run_counts(std::span<const RunCounts> runs) {
+void count_level(const Shape& shape, std::uint32_t records, RunCounts& counts) {
+  const std::uint32_t code = shape.level ? static_cast<std::uint32_t>(*shape.level) : 0;
+  const auto found = std::ranges::find(counts.levels, code, &CodeCount::code);
+  (found != counts.levels.end() ? *found : counts.levels.emplace_back(CodeCount{.code = code}))
+      .count += records;
+}
+
+PartEncoder encode_run_counts(std::span<const RunCounts> runs, FileVersion version) {
   PartEncoder out;
   for (const RunCounts& run : runs) {
     encode_code_counts(run.shapes, out);
+    if (version != FileVersion::k1) encode_code_counts(run.levels, out);
     out.number(run.columns.size());
     for (const ColumnCounts& column : run.columns) {
       out.number(column.column);
@@ -70,11 +80,18 @@ PartEncoder encode_run_counts(std::span<const RunCounts> runs) {
 }
 
 Result<std::vector<RunCounts>> decode_run_counts(Bytes bytes, std::size_t runs,
-                                                 const Dictionary& dictionary) {
+                                                 const Dictionary& dictionary,
+                                                 FileVersion version) {
   PartDecoder in(bytes);
   std::vector<RunCounts> decoded(runs);
   for (RunCounts& run : decoded) {
     run.shapes = decode_code_counts(in, dictionary.shapes.size());
+    if (version != FileVersion::k1) {
+      run.levels = decode_code_counts(in, static_cast<std::size_t>(Level::kFatal4) + 1);
+    } else if (in.ok()) {
+      for (const auto [shape, records] : run.shapes)
+        count_level(dictionary.shapes[shape], records, run);
+    }
     run.columns.resize(in.count(dictionary.columns.size()));
     for (ColumnCounts& column : run.columns) {
       column.column = in.bounded<std::uint16_t>(dictionary.columns.size() - 1);

@@ -76,6 +76,8 @@ inline constexpr FeatureLevel kGroupGrowthLevel{2};
 inline constexpr FeatureLevel kUndoLevel{2};
 // Since version 1.1, the metadata stores the lowest disk limit for which records may be evicted.
 inline constexpr FeatureLevel kAcceptedLimitLevel{2};
+// Since version 1.1, column files have version 2, in which nested fields are split into columns.
+inline constexpr FeatureLevel kSplitFieldsLevel{2};
 // The highest level that this build supports. It rises with later releases, so a feature must check
 // its own constant instead.
 inline constexpr FeatureLevel kMaxFeatureLevel{2};

@@ -20,6 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/index_writer.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
@@ -91,6 +92,7 @@ class SegmentJob : public IdleJob {
                                                     const Hash128& key) const {
     TRY_ASSIGN(file, segment_->open());
     columns::IndexWriter writer({.key = key,
+                                 .version = columns::file_version_at(options_.feature_level()),
                                  .extractor = options_.search_keys,
                                  .check_cancelled = [this] { return check_cancelled(); },
                                  .memory_bytes_max = options_.search_index_memory_bytes});

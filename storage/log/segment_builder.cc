@@ -21,6 +21,7 @@
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/format/compression.h"
@@ -72,6 +73,7 @@ Result<std::uint64_t> write_columns(const SegmentedLogOptions& options, const Pl
     writer.shared_block_bytes = std::size_t{128} << 10;
   writer.caller_verifies = attempt == Attempt::kFirst;
   writer.key = source.key;
+  writer.version = columns::file_version_at(options.feature_level());
   writer.extractor = options.search_keys;
   writer.check_cancelled = check_cancelled;
   return columns::write_column_file(source.file,

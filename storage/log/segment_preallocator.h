@@ -21,6 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/columns/key_extractor.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
@@ -79,6 +80,8 @@ struct SegmentedLogOptions {
   // Extracts the keys of records for search indexes, on a background thread (idle_jobs.h). If it is
   // empty, no search indexes are built.
   columns::KeyExtractor search_keys{};
+  // Returns the cluster's level, which decides the version of new column files. Thread-safe.
+  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
   // Shared by the logs of a node. If it is null, each read of a column file decodes it again.
   std::shared_ptr<columns::ColumnCache> column_cache{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;

@@ -109,6 +109,37 @@ Case case_of_pattern(std::string_view pattern) {
   return case_of(letters);
 }
 
+// Returns Condition::alternatives_ for a valid pattern.
+std::vector<std::string> alternatives_in(std::string_view pattern) {
+  while (pattern.starts_with("(?i)") || pattern.starts_with("(?-i)"))
+    pattern.remove_prefix(pattern.find(')') + 1);
+  if (pattern.starts_with('(') && pattern.ends_with(')'))
+    pattern = pattern.substr(1, pattern.size() - 2);
+  std::vector<std::string> texts(1);
+  for (std::size_t at = 0; at < pattern.size(); ++at) {
+    if (pattern[at] == '|') {
+      texts.emplace_back();
+      continue;
+    }
+    const bool is_escape = pattern[at] == '\\' && at + 1 < pattern.size();
+    const char c = pattern[is_escape ? ++at : at];
+    const bool is_special =
+        is_escape ? is_word_character(c) : std::string_view(R"(\.+*?()[]{}^$)").contains(c);
+    if (is_special || c < ' ' || c > '~') return {};
+    texts.back() += c;
+  }
+  return texts;
+}
+
+// A match that leaves a string has a quote. One that leaves another value, as in `: 200,`, begins
+// or ends with the punctuation around it.
+bool is_within_json_token(std::string_view text) {
+  constexpr std::string_view kAround = "{}:, ";
+  const auto is_special = [](unsigned char c) { return c == '"' || c < ' '; };
+  return !text.empty() && std::ranges::none_of(text, is_special) &&
+         !kAround.contains(text.front()) && !kAround.contains(text.back());
+}
+
 // In RE2 nothing matches an invalid byte, not even '.'.
 bool has_match(const re2::RE2& pattern, std::string_view text) {
   std::string buffer;
@@ -174,6 +205,7 @@ Result<Condition> Condition::pattern(std::string_view pattern) {
   Condition condition;
   if (!looks_around(pattern)) condition.around_ = compiled;
   condition.what_ = Pattern(std::move(compiled));
+  condition.alternatives_ = alternatives_in(pattern);
   return condition;
 }
 
@@ -193,6 +225,8 @@ std::vector<Fragment> Condition::fragments() const {
   if (const auto* phrase = std::get_if<Phrase>(&what_)) return phrase->fragments();
   if (const auto* pair = std::get_if<InlinePair>(&what_)) return pair->fragments();
   if (const auto* text = std::get_if<std::string>(&what_)) return {{.text = *text}};
+  if (alternatives_.size() == 1)
+    return {{.text = alternatives_.front(), .open_start = true, .open_end = true}};
   std::vector<Fragment> fragments;
   const auto* const glob = std::get_if<Glob>(&what_);
   for (std::size_t i = 0; glob != nullptr && i < glob->size(); ++i) {
@@ -200,6 +234,22 @@ std::vector<Fragment> Condition::fragments() const {
         {.text = (*glob)[i], .open_start = i > 0, .open_end = i + 1 < glob->size()});
   }
   return fragments;
+}
+
+bool Condition::stays_in_json_token() const {
+  if (const auto* const phrase = std::get_if<Phrase>(&what_)) {
+    const std::vector<Fragment> parts = phrase->fragments();
+    return parts.size() == 1 && is_within_json_token(parts.front().text);
+  }
+  return is_substring_search() && !alternatives_.empty() &&
+         std::ranges::all_of(alternatives_, is_within_json_token);
+}
+
+std::string Condition::json_member() const {
+  static const re2::RE2 kMember(R"re([{,]?"?([\w.@-]+)": ?(?:"[^"\\]*"?|[\w.+-]*)[,}]?)re");
+  std::string name;
+  if (alternatives_.size() == 1) re2::RE2::FullMatch(alternatives_.front(), kMember, &name);
+  return name;
 }
 
 const re2::RE2* Condition::regex() const {

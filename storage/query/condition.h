@@ -107,8 +107,14 @@ class Condition {
   // without decoding them. Empty if none is known.
   [[nodiscard]] const std::string& literal() const { return literal_; }
   // Returns pieces that every matching value contains, as it is or with its escapes decoded. There
-  // are none for ranges and regular expressions.
+  // are none for ranges, and for regular expressions other than one literal.
   [[nodiscard]] std::vector<Fragment> fragments() const;
+  // True for a substring search whose matches in a JSON text lie within one name or one value.
+  [[nodiscard]] bool stays_in_json_token() const;
+  // For a pattern that is a literal such as "status":50 or "level":"error", returns the name. A
+  // match in a JSON text then touches only the value of a member whose name ends with it. Otherwise
+  // empty.
+  [[nodiscard]] std::string json_member() const;
   // Null unless the condition is a regular expression. Valid as long as the condition.
   [[nodiscard]] const re2::RE2* regex() const;
   // True if a text meets the condition whenever a part of it does that begins and ends at word
@@ -151,6 +157,8 @@ class Condition {
   // Matches every text that has a value for which the condition holds. May be null.
   Pattern around_;
   std::string literal_;
+  // Not empty if the pattern only lists ASCII texts, as (?i)error|timed out does.
+  std::vector<std::string> alternatives_;
 };
 
 // A node in the tree of a query. parse() builds the tree, and matches() evaluates it for a record.

@@ -210,7 +210,9 @@ bool hides_literals(std::int32_t code) {
   Decomposition buffer;
   const auto parts = decompose(code, Case::kFolded, buffer);
   // An accented letter is composed again.
-  if (kLatinLetters.has(code) && is_mark(category_of(parts.back()))) return false;
+  constexpr CodeRange kVietnamese{.first = 0x1EA0, .last = 0x1EF9};
+  if ((kLatinLetters.has(code) || kVietnamese.has(code)) && is_mark(category_of(parts.back())))
+    return false;
   return std::ranges::any_of(parts, is_literal_character);
 }
 

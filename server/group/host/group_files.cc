@@ -51,6 +51,7 @@ storage::SegmentedLogOptions options_to_open(const SegmentStoreOptions& store,
     env.run(Pool::kPrepare, std::move(work), std::move(done));
   };
   options.ledger = request.ledger;
+  options.feature_level = request.feature_level;
   return options;
 }
 
@@ -247,7 +248,8 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
           .node = shared_.directory.identity.incarnation,
           .evidence = std::move(evidence),
           .env = env_,
-          .ledger = shared_.disk_limit.ledger()};
+          .ledger = shared_.disk_limit.ledger(),
+          .feature_level = [&router = shared_.router] { return router.feature_level(); }};
 }
 
 // Completes a rebuild that crashed after the log was switched but before its staged snapshot file

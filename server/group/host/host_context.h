@@ -58,6 +58,8 @@ struct OpenLogRequest {
   Env& env;
   // The ledger of the node.
   std::shared_ptr<storage::SpaceLedger> ledger = std::make_shared<storage::SpaceLedger>();
+  // As in storage::SegmentedLogOptions.
+  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
 };
 // Opens a log. `directory` must outlive it.
 using OpenLog =

@@ -13,6 +13,7 @@
 #include "raft/base/payload.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -38,18 +39,34 @@ bool is_below(std::string_view path, std::string_view outer) {
   return path.size() > outer.size() + 1 && path.starts_with(outer) && path[outer.size()] == '.';
 }
 
-bool may_have_pairs(std::string_view name, const Shape& shape) {
+bool may_have_pairs(std::string_view name, SlotList slots) {
   // A field hides the pairs of its name.
   const auto hides = [name](const Slot& slot) {
     return is_field(slot.kind) && field_name_of(slot) == name;
   };
-  return shape.slots.back().kind == SlotKind::kMessage && std::ranges::none_of(shape.slots, hides);
+  return !slots.empty() && slots.back().get().kind == SlotKind::kMessage &&
+         std::ranges::none_of(slots, hides);
 }
 
-std::vector<FieldSource> label_sources(std::string_view name, const Shape& shape) {
-  const std::string_view label = name.substr(query::kLabelPrefix.size());
+// Returns the source of a label that is inside a field (member_labels.h).
+std::optional<FieldSource> label_source_in(const Slot& slot, std::string_view label) {
+  if (slot.kind == SlotKind::kField || slot.kind == SlotKind::kNullField) {
+    const std::string_view suffix = query::member_suffix(label, field_name_of(slot));
+    if (suffix.empty()) return std::nullopt;
+    return FieldSource{.slot = &slot, .reading = Reading::kLabel, .path = suffix};
+  }
+  const bool is_string = slot.kind == SlotKind::kNestedString;
+  if (!is_string && slot.kind != SlotKind::kNestedLiteral) return std::nullopt;
+  const std::string_view path = slot.name;
+  const std::string_view suffix = query::member_suffix(label, path.substr(0, slot.field_bytes));
+  if (suffix.empty() || suffix != query::label_name(path.substr(slot.field_bytes)))
+    return std::nullopt;
+  return FieldSource{.slot = &slot, .reading = is_string ? Reading::kString : Reading::kNonNull};
+}
+
+std::vector<FieldSource> label_sources(std::string_view label, SlotList slots) {
   const Slot* found = nullptr;
-  for (const Slot& slot : shape.slots) {
+  for (const Slot& slot : slots) {
     if (!is_field(slot.kind)) continue;
     const std::string_view field = field_name_of(slot);
     if ((found == nullptr || query::is_indexed_attribute(field)) &&
@@ -58,45 +75,54 @@ std::vector<FieldSource> label_sources(std::string_view name, const Shape& shape
   }
   if (found != nullptr) return {{.slot = found}};
   std::vector<FieldSource> sources;
-  for (const Slot& slot : shape.slots) {
-    if (!is_field(slot.kind)) continue;
-    const std::string_view suffix = query::member_suffix(label, field_name_of(slot));
-    if (!suffix.empty())
-      sources.push_back({.slot = &slot, .reading = Reading::kLabel, .path = suffix});
+  for (const Slot& slot : slots) {
+    if (const auto source = label_source_in(slot, label)) sources.push_back(*source);
   }
   return sources;
 }
 
 std::optional<FieldSource> source_in(const Slot& slot, std::string_view name) {
+  using enum SlotKind;
   const auto source = [&slot](Reading reading, std::string_view path = {}) {
     return FieldSource{.slot = &slot, .reading = reading, .path = path};
   };
-  if (slot.kind == SlotKind::kKey && name == "key") return source(Reading::kText);
-  if (slot.kind == SlotKind::kUnsplitJson) return source(Reading::kJson, name);
-  if (is_field(slot.kind) || slot.kind == SlotKind::kComposite) {
+  if (slot.kind == kKey && name == "key") return source(Reading::kText);
+  if (slot.kind == kUnsplitJson) return source(Reading::kJson, name);
+  if (is_field(slot.kind) || slot.kind == kComposite || slot.kind == kNestedComposite) {
     const std::string_view field = is_field(slot.kind) ? field_name_of(slot) : slot.name;
     if (field == name) return source(Reading::kField);
-    if (is_below(name, field)) return source(Reading::kJson, name.substr(field.size() + 1));
-  } else if (is_member(slot.kind) && slot.name == name) {
-    return source(slot.kind == SlotKind::kString ? Reading::kString : Reading::kText);
+    if (slot.kind != kSplitField && is_below(name, field))
+      return source(Reading::kJson, name.substr(field.size() + 1));
+  } else if (slot.object() && slot.name == name) {
+    const bool is_string = slot.kind == kString || slot.kind == kNestedString;
+    return source(is_string ? Reading::kString : Reading::kText);
   }
   return std::nullopt;
 }
 
+// True if the name is that of an object between the slot and its field or message. Such an object
+// is a value too, but only its members are stored, so the name is left to a parser.
+bool is_in_object(const Slot& slot, std::string_view name) {
+  return slot.object() && name.size() > slot.field_bytes && is_below(slot.name, name);
+}
+
+std::optional<std::size_t> message_rank_of(const Slot& slot) {
+  if (!is_member(slot.kind)) return std::nullopt;
+  return storage::message_rank(std::string_view(slot.name).substr(0, slot.name.find('.')));
+}
+
 // Nearly always the shape alone shows which column has the message of a JSON line.
-FieldSource msg_source(const Shape& shape) {
+FieldSource msg_source(SlotList slots) {
   const Slot* best = nullptr;
   std::optional<std::size_t> best_rank;
-  for (const Slot& slot : shape.slots) {
+  for (const Slot& slot : slots) {
     if (slot.kind == SlotKind::kUnsplitJson) return {.slot = &slot, .reading = Reading::kMessage};
-    if (!is_member(slot.kind)) continue;
-    const auto rank =
-        storage::message_rank(std::string_view(slot.name).substr(0, slot.name.find('.')));
+    const auto rank = message_rank_of(slot);
     if (!rank || (best_rank && best_rank <= rank)) continue;
     best = &slot;
     best_rank = rank;
   }
-  if (best == nullptr) return message_source(shape);
+  if (best == nullptr) return message_source(slots);
   // Other values may not count as a message, and Docker's `log` loses its line break.
   if (best->kind != SlotKind::kString || best->name.contains('.') || best->name == "log")
     return {.reading = Reading::kMessage};
@@ -178,27 +204,58 @@ std::string_view field_name_of(const Slot& slot) {
   return slot.name == kLevelHeader ? "level_" : std::string_view(slot.name);
 }
 
-FieldSource message_source(const Shape& shape) {
-  return {.slot = is_member(shape.slots.back().kind) ? nullptr : &shape.slots.back()};
+FieldSource message_source(SlotList slots) {
+  const bool is_whole = !slots.empty() && is_whole_message(slots.back().get().kind);
+  return {.slot = is_whole ? &slots.back().get() : nullptr};
 }
 
-std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape) {
-  if (name == query::kLineName) return {message_source(shape)};
-  if (name.starts_with(query::kLabelPrefix)) return label_sources(name, shape);
+std::optional<Reading> text_reading(const Slot& slot) {
+  if (!slot.has_column() || !(is_field(slot.kind) || is_whole_message(slot.kind)))
+    return std::nullopt;
+  return slot.name == kPositionField ? Reading::kPosition : Reading::kText;
+}
+
+bool concerns(std::string_view name, const Slot& slot) {
+  if (name.starts_with(query::kLabelPrefix)) {
+    const std::string_view label = name.substr(query::kLabelPrefix.size());
+    return (is_field(slot.kind) && query::label_name(field_name_of(slot)) == label) ||
+           label_source_in(slot, label);
+  }
+  if (is_whole_message(slot.kind)) return true;
+  if (name == query::kLineName) return false;
+  return source_in(slot, name) || is_in_object(slot, name) ||
+         (slot.kind == SlotKind::kSplitField && is_below(name, slot.name)) ||
+         (query::is_msg(name) && message_rank_of(slot));
+}
+
+std::vector<FieldSource> sources_of(std::string_view name, SlotList slots) {
+  if (name == query::kLineName) return {message_source(slots)};
+  if (name.starts_with(query::kLabelPrefix))
+    return label_sources(name.substr(query::kLabelPrefix.size()), slots);
   std::vector<FieldSource> sources;
-  if (query::is_msg(name)) sources.push_back(msg_source(shape));
-  // An object is a value too, but only its members are stored.
-  const bool may_be_object = std::ranges::any_of(shape.slots, [name](const Slot& slot) {
-    return is_member(slot.kind) && is_below(slot.name, name);
-  });
-  for (const Slot& slot : shape.slots) {
-    if (may_be_object && is_member(slot.kind)) break;
-    if (is_member(slot.kind) && !sources.empty() && sources.front().slot == &slot) continue;
+  if (query::is_msg(name)) sources.push_back(msg_source(slots));
+  // The fields and the message in which the name is that of an object, by Slot::object().
+  std::vector<std::string_view> parsed;
+  const auto is_parsed = [&](std::optional<std::string_view> object) {
+    return object && std::ranges::count(parsed, *object) > 0;
+  };
+  for (const Slot& slot : slots) {
+    if (is_in_object(slot, name) && !is_parsed(slot.object()))
+      parsed.push_back(slot.object().value_or(""));
+  }
+  for (const Slot& slot : slots) {
+    if (is_parsed(slot.object()) ||
+        (is_member(slot.kind) && !sources.empty() && sources.front().slot == &slot))
+      continue;
+    if (slot.kind == SlotKind::kSplitField && is_parsed(slot.name) && is_below(name, slot.name)) {
+      sources.push_back(
+          {.slot = &slot, .reading = Reading::kJson, .path = name.substr(slot.name.size() + 1)});
+    }
     if (const auto source = source_in(slot, name)) sources.push_back(*source);
   }
-  if (may_be_object) sources.push_back({.reading = Reading::kJson, .path = name});
-  if (may_have_pairs(name, shape))
-    sources.push_back({.slot = &shape.slots.back(), .reading = Reading::kPairs, .path = name});
+  if (is_parsed("")) sources.push_back({.reading = Reading::kJson, .path = name});
+  if (may_have_pairs(name, slots))
+    sources.push_back({.slot = &slots.back().get(), .reading = Reading::kPairs, .path = name});
   return sources;
 }
 
@@ -228,6 +285,8 @@ bool any_value(const FieldSource& source, std::string_view stored,
       });
       return is_accepted;
     }
+    case Reading::kNonNull:
+      return stored != "null" && accept(stored);
     case Reading::kPairs:
       return query::any_message_field(stored, [&](const query::LogfmtPair& pair) {
         return pair.name == source.path && accept(pair.value);

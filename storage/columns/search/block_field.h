@@ -5,12 +5,14 @@
 // (storage/query/matching.h), but never needs the rest of the record.
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/function_ref.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record.h"
 #include "storage/query/exec/row_block.h"
@@ -32,6 +34,7 @@ enum class Reading : std::uint8_t {
   kMessage,  // storage::message_member() of the text, or else the text
   kJson,     // what is at the path, if the text is a JSON object or array
   kLabel,    // the first member whose suffix (member_labels.h) is the path
+  kNonNull,  // the text, unless it is null
   kPairs,    // the fields of a message (query::any_message_field()) whose name is the path
   // Only a filter examines this one. It has no values.
   kPosition,  // kPositionField, in which free text is found only if it is escaped twice
@@ -48,12 +51,24 @@ struct FieldSource {
   const Slot* slot = nullptr;
   Reading reading = Reading::kText;
   std::string_view path = {};
+
+  // True if the text is in no column, and has to be rebuilt from its members.
+  [[nodiscard]] bool is_split() const { return slot == nullptr || !slot->has_column(); }
+  // Slot::object() of those members.
+  [[nodiscard]] std::string_view object() const {
+    return slot == nullptr ? std::string_view() : slot->name;
+  }
 };
 
-// Returns the sources in the order in which the matcher visits them. They point into the arguments.
-[[nodiscard]] std::vector<FieldSource> sources_of(std::string_view name, const Shape& shape);
-// Returns the source of the whole message.
-[[nodiscard]] FieldSource message_source(const Shape& shape);
+// False if sources_of() does not depend on the slot.
+[[nodiscard]] bool concerns(std::string_view name, const Slot& slot);
+// Returns the sources in the order in which the matcher visits them. They point into `name` and the
+// dictionary. `slots` has at least those of a shape that concern the name.
+[[nodiscard]] std::vector<FieldSource> sources_of(std::string_view name, SlotList slots);
+// Returns the source of the whole message. `slots` has at least those that concern _line.
+[[nodiscard]] FieldSource message_source(SlotList slots);
+// Returns how free text is searched in the slot, if its column has a whole field or message.
+[[nodiscard]] std::optional<Reading> text_reading(const Slot& slot);
 
 // Calls `accept` for the values in a stored text until it returns true, and returns whether it did.
 bool any_value(const FieldSource& source, std::string_view stored,

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -11,24 +13,26 @@
 #include <vector>
 
 #include "raft/base/error.h"
-#include "storage/columns/block_header.h"
 #include "storage/columns/block_reader.h"
 #include "storage/columns/column_chunk.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/part_codec.h"
+#include "storage/columns/run_counts.h"
 #include "storage/columns/search/block_field.h"
+#include "storage/columns/search/block_terms.h"
 #include "storage/columns/search/block_values.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/columns/search/term_matcher.h"
-#include "storage/columns/value_splitter.h"
 #include "storage/format/level.h"
-#include "storage/format/record_fields.h"
 #include "storage/parse/line_parser.h"
 #include "storage/query/condition.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
+#include "storage/query/json_normalization.h"
 #include "storage/query/logfmt.h"
 #include "storage/query/loki_field_names.h"
+#include "storage/query/match_cancellation.h"
 #include "storage/query/matching.h"
 #include "storage/query/query.h"
 #include "storage/text/encoding.h"
@@ -79,10 +83,15 @@ MatchExtent free_text_extent(const query::Condition& condition, Reading reading,
     plain = storage::without_colors(text);
     if (counts && condition.holds(plain)) return MatchExtent::kAll;
   }
-  // The rules for a second level of escapes or colors involve the whole record.
+  // The rules for a second level of escapes or colors involve the whole record. In JSON, one level
+  // of escapes hides nothing from the condition, but the formats of other messages have their own.
+  if (!condition.matches_escaped_text()) return MatchExtent::kNone;
+  std::string buffer;
+  const bool is_json = text.starts_with('{');
   const bool may_be_hidden =
-      condition.matches_escaped_text() && (text.contains('\\') || plain.contains('\x1b'));
-  return may_be_hidden ? MatchExtent::kUnknown : MatchExtent::kNone;
+      text.contains('\\') && (!is_json || query::unescaped(text, buffer).find_first_of("\\\x1b") !=
+                                              std::string_view::npos);
+  return may_be_hidden || plain.contains('\x1b') ? MatchExtent::kUnknown : MatchExtent::kNone;
 }
 
 // Applies a kField node to the values in one text.
@@ -139,17 +148,16 @@ class JoinedRegex {
 // Evaluates a kText or kField node on some rows. A row matches if one of its cells does.
 class BlockFilter::Leaf {
  public:
-  Leaf(BlockFilter& filter, const Node& node, LeafTerms& terms, Selection rows, Depth depth)
+  Leaf(BlockFilter& filter, const Node& node, FileTerms& terms, Selection rows, Depth depth)
       : filter_(filter),
         values_(filter.values_),
         block_(values_.block()),
         node_(node),
-        terms_(terms),
+        terms_(terms, values_, rows.size()),
         matcher_(terms.matcher),
         rows_(rows),
         depth_(depth),
-        extents_(rows.size(), MatchExtent::kNone),
-        possible_(block_.header().chunks.size()) {}
+        extents_(rows.size(), MatchExtent::kNone) {}
 
   // Returns kAll or kNone for each row.
   Result<std::vector<MatchExtent>> evaluate() {
@@ -159,7 +167,7 @@ class BlockFilter::Leaf {
 
  private:
   Result<void> search_text() {
-    TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) { add_texts(shape, out); }));
+    TRY(search_all_texts());
     return decide_by_record(MatchExtent::kUnknown);
   }
 
@@ -175,28 +183,24 @@ class BlockFilter::Leaf {
   }
 
   Result<void> search_field() {
-    BlockValues::Field& field = values_.field(node_.name);
-    const auto may_lack_field = [&](const Shape& shape) {
-      return std::ranges::none_of(values_.sources(field, shape), always_has_value,
-                                  &FieldSource::reading);
-    };
-    bool may_be_written = false;
+    bool may_lack_field = false;
     bool has_rivals = false;
-    TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) {
-      const std::span<const FieldSource> sources = values_.sources(field, shape);
-      for (const FieldSource& source : sources) add_source(source, out);
-      has_rivals |= sources.size() > 1 && sources.front().reading == Reading::kLabel;
-      may_be_written = may_be_written || may_lack_field(shape);
-    }));
+    const auto add_sources = [&](SlotList slots, std::vector<FieldSource>& out) {
+      const std::vector<FieldSource> sources = sources_of(node_.name, slots);
+      // The chunk of a source that lacks a term is not even read.
+      std::ranges::copy_if(sources, std::back_inserter(out),
+                           [this](const FieldSource& source) { return may_match(source); });
+      has_rivals |= sources.size() > 1 && node_.name.starts_with(query::kLabelPrefix);
+      may_lack_field |= std::ranges::none_of(sources, always_has_value, &FieldSource::reading);
+    };
+    TRY(search(values_.locate_field(rows_, node_.name, add_sources)));
     // If several fields have a member with the label, only the first one counts.
     if (has_rivals) TRY(decide_by_record(MatchExtent::kAll));
-    if (!node_.written || !may_be_written) return {};
+    if (!node_.written || !may_lack_field) return {};
     // The pair counts in the text of a record that lacks the field. It is rare there, so the text
     // is searched first, and the field is looked up only for what that finds.
     written_ = &*node_.written;
-    TRY(search([&](const Shape& shape, std::vector<FieldSource>& out) {
-      if (may_lack_field(shape)) add_texts(shape, out);
-    }));
+    TRY(search_all_texts());
     Rows found(rows_.begin(), rows_.end());
     keep_positions(found, [&](std::size_t i) { return extents_[i] == MatchExtent::kUnknown; });
     if (found.empty()) return {};
@@ -208,46 +212,75 @@ class BlockFilter::Leaf {
     return {};
   }
 
-  // Adds the texts in which a record is searched for free text.
-  void add_texts(const Shape& shape, std::vector<FieldSource>& out) {
-    add_source(message_source(shape), out);
-    for (const Slot& slot : shape.slots) {
-      if (!is_field(slot.kind)) continue;
-      add_source({.slot = &slot,
-                  .reading = slot.name == kPositionField ? Reading::kPosition : Reading::kText},
-                 out);
+  // Searches the message and every field. Most columns lack a term, and cost nothing.
+  Result<void> search_all_texts() {
+    const FileTerms& file = terms_.indexed();
+    const auto is_possible = [this](TermSet terms) {
+      return extent_of(Reading::kText, terms) != MatchExtent::kNone;
+    };
+    for (ChunkReader& chunk : block_.chunks()) {
+      const std::uint16_t column = chunk.location().column;
+      if (!file.text_columns.contains(column) || !is_possible(terms_.possible_in(chunk))) continue;
+      if (!is_possible(0)) TRY(terms_.narrow(chunk));
+      if (is_possible(terms_.possible_in(chunk)))
+        TRY(search(values_.locate_column(rows_, column, &text_reading)));
     }
+    for (const auto& [name, object] : file.objects) {
+      TRY(query::check_work(object.columns.size()));
+      if (is_possible(terms_.possible_in(name))) TRY(search(values_.locate_object(rows_, name)));
+    }
+    return {};
   }
 
-  // Leaves out a source whose column lacks a term. Its chunk is then not even read.
-  void add_source(const FieldSource& source, std::vector<FieldSource>& out) {
-    if (source.slot == nullptr || !uses_terms(source) ||
-        extent_of(source.reading, possible_in(*source.slot)) != MatchExtent::kNone) {
-      out.push_back(source);
-    }
+  bool may_match(const FieldSource& source) {
+    if (!uses_terms(source)) return true;
+    const TermSet possible = source.is_split() ? terms_.possible_in(source.object())
+                                               : terms_.possible_in(chunk_of(source));
+    return extent_of(source.reading, possible) != MatchExtent::kNone;
+  }
+
+  ChunkReader& chunk_of(const FieldSource& source) {
+    return *block_.find_chunk(source.slot->column);
   }
 
   // False if the terms decide nothing, or if it is faster to examine the few values of a field.
   bool uses_terms(const FieldSource& source) {
-    const bool is_listed =
-        node_.kind == Node::Kind::kField && written_ == nullptr && source.slot != nullptr &&
-        always_has_value(source.reading) &&
-        block_.chunk(block_.chunk_of(*source.slot)).location().variable_kinds == 0;
+    const bool is_listed = node_.kind == Node::Kind::kField && written_ == nullptr &&
+                           !source.is_split() && always_has_value(source.reading) &&
+                           chunk_of(source).location().variable_kinds == 0;
     return !is_listed && extent_of(source.reading, 0) == MatchExtent::kNone;
   }
 
   // Each step removes the cells that it decides.
-  Result<void> search(BlockValues::AddSources add_sources) {
-    TRY_ASSIGN(groups, values_.locate(rows_, add_sources));
+  Result<void> search(Result<std::vector<CellGroup>> located) {
+    TRY_ASSIGN(groups, std::move(located));
+    if (written_ != nullptr && !groups.empty() && has_field_.empty()) TRY(find_rows_with_field());
     for (CellGroup& group : groups) {
-      if (written_ != nullptr || &group != groups.data()) {
+      if (std::exchange(has_searched_, true) || written_ != nullptr) {
         keep_positions(group.cells, [&](std::size_t i) {
-          return extents_[group.cells[i].position] != MatchExtent::kAll;
+          const std::uint32_t position = group.cells[i].position;
+          return extents_[position] != MatchExtent::kAll &&
+                 (written_ == nullptr || !has_field_[position]);
         });
       }
       if (node_.kind == Node::Kind::kField && !node_.written) TRY(decide_without_text(group));
       if (!group.cells.empty()) TRY(decide_by_terms(group));
+      if (!group.cells.empty() && group.chunk == nullptr) TRY(decide_by_pieces(group));
       if (!group.cells.empty()) TRY(decide_by_text(group));
+    }
+    return {};
+  }
+
+  Result<void> find_rows_with_field() {
+    const auto add_source = [&](SlotList slots, std::vector<FieldSource>& out) {
+      if (std::ranges::any_of(sources_of(node_.name, slots), always_has_value,
+                              &FieldSource::reading))
+        out.emplace_back();
+    };
+    TRY_ASSIGN(groups, values_.locate_field(rows_, node_.name, add_source));
+    has_field_.resize(rows_.size());
+    for (const CellGroup& group : groups) {
+      for (const StoredCell cell : group.cells) has_field_[cell.position] = true;
     }
     return {};
   }
@@ -275,14 +308,17 @@ class BlockFilter::Leaf {
   Result<void> decide_by_terms(CellGroup& group) {
     // If variables can have a term, those of the whole chunk are searched. That does not pay for a
     // few of its values, or for one pair in each.
-    constexpr std::size_t kFewDivisor = 16;
     const Reading reading = group.source.reading;
     if (!uses_terms(group.source)) return {};
-    if (group.chunk != nullptr && possible_in_variables(*group.chunk) != 0 &&
-        (reading == Reading::kPairs || group.cells.size() < group.chunk->size() / kFewDivisor)) {
+    if (group.chunk != nullptr && terms_.possible_in_variables(*group.chunk) != 0 &&
+        (reading == Reading::kPairs ||
+         group.cells.size() < group.chunk->size() / BlockTerms::kFewDivisor)) {
       return {};
     }
-    TRY_ASSIGN(by_cell, group.chunk == nullptr ? message_terms(group) : cell_terms(group));
+    const auto is_possible = [&](TermSet terms) {
+      return extent_of(reading, terms) != MatchExtent::kNone;
+    };
+    TRY_ASSIGN(by_cell, terms_.terms_of(group, is_possible));
     TermSet previous = 0;
     MatchExtent of_previous = MatchExtent::kNone;
     keep_positions(group.cells, [&](std::size_t i) {
@@ -292,6 +328,35 @@ class BlockFilter::Leaf {
       if (of_previous == MatchExtent::kAll) note(group.cells[i].position, of_previous);
       return of_previous == MatchExtent::kUnknown;
     });
+    return {};
+  }
+
+  // Rebuilding a JSON text decodes all its members, but only a few of them have a term. This step
+  // leaves the others out. What it finds between the gaps is in the whole text too.
+  Result<void> decide_by_pieces(CellGroup& group) {
+    const FieldSource& source = group.source;
+    if (depth_ == Depth::kTerms || written_ != nullptr || source.reading != Reading::kText ||
+        query::is_msg(node_.name) || !node_.condition.is_substring_search() || !uses_terms(source))
+      return {};
+    const bool misses_nothing = node_.condition.stays_in_json_token() || matcher_.names_member();
+    const auto is_match = [&](auto piece) {
+      return extent_of(source, std::string_view(piece)) == MatchExtent::kAll;
+    };
+    std::vector<StoredCell> undecided;
+    const auto decide = [&](StoredCell cell, std::string_view text) -> Result<void> {
+      TRY(filter_.admit(text));
+      if (misses_nothing) {
+        note(cell.position, extent_of(source, text));
+      } else if (std::ranges::any_of(std::views::split(text, BlockReader::kOmittedValue),
+                                     is_match)) {
+        note(cell.position, MatchExtent::kAll);
+      } else {
+        undecided.push_back(cell);
+      }
+      return {};
+    };
+    TRY(values_.each_partial_text(group, terms_.needed_columns(source.object()), decide));
+    group.cells = std::move(undecided);
     return {};
   }
 
@@ -345,132 +410,20 @@ class BlockFilter::Leaf {
                       matcher_.may_be_written(terms));
   }
 
-  // ---------------------------------------------------------------- terms
-
-  LeafTerms::OfColumn& terms_of(const ChunkReader& chunk) {
-    LeafTerms::OfColumn& column = terms_.columns[chunk.location().column];
-    const std::size_t templates = chunk.column().templates.size();
-    terms_.bytes += (templates - column.templates.size()) * sizeof column.templates.front();
-    column.templates.resize(templates);
-    return column;
-  }
-
-  TermSet template_terms(const ChunkReader& chunk, LeafTerms::OfColumn& column, std::size_t code) {
-    std::optional<TermSet>& known = column.templates[code];
-    return known ? *known : known.emplace(matcher_.terms_in(chunk.column().templates[code]));
-  }
-
-  // Returns the terms that the variables of the chunk may have.
-  [[nodiscard]] TermSet possible_in_variables(const ChunkReader& chunk) const {
-    TermSet possible = 0;
-    for (std::uint8_t kind = 1; kind <= static_cast<std::uint8_t>(kVariableKindLast); ++kind) {
-      if ((chunk.location().variable_kinds & kind_bit(VariableKind{kind})) != 0)
-        possible |= matcher_.possible_in(VariableKind{kind});
-    }
-    return possible;
-  }
-
-  // Returns the terms that the values of the slot's chunk may have.
-  TermSet possible_in(const Slot& slot) {
-    std::optional<TermSet>& known = possible_[block_.chunk_of(slot)];
-    if (known) return *known;
-    const ChunkReader& chunk = block_.chunk(block_.chunk_of(slot));
-    LeafTerms::OfColumn& column = terms_of(chunk);
-    // A small block uses few of the templates of its file, but many small blocks use them all.
-    column.examined += block_.header().rows();
-    if (!column.all && column.examined >= column.templates.size()) {
-      TermSet all = 0;
-      for (std::size_t code = 0; code < column.templates.size(); ++code)
-        all |= template_terms(chunk, column, code);
-      column.all = all;
-    }
-    return known.emplace(column.all.value_or(~TermSet{0}) | possible_in_variables(chunk));
-  }
-
-  // Returns the terms in each entry of each list. A list without terms gets no elements, and if all
-  // are like that, neither does the result.
-  Result<std::vector<std::vector<TermSet>>> variable_terms(ChunkReader& chunk) {
-    // For the text of a number, its position and its terms. Other text is in the block's budget.
-    constexpr std::size_t kEntryBytes = 64;
-    std::vector<std::vector<TermSet>> by_list;
-    if (possible_in_variables(chunk) == 0) return by_list;
-    const std::vector<VariableKind>& kinds = chunk.column().lists;
-    std::size_t kept_bytes = 0;
-    for (std::size_t number = 0; number < kinds.size(); ++number) {
-      if (matcher_.possible_in(kinds[number]) == 0) continue;
-      TRY_ASSIGN(list, chunk.load_list(number));
-      if (list == nullptr) continue;
-      TRY(values_.scratch().reserve(kept_bytes + list->entry_count() * kEntryBytes));
-      std::vector<TermSet> by_entry = matcher_.terms_in(*list);
-      if (by_entry.empty()) continue;
-      TRY(chunk.load_values());
-      TRY(chunk.prepare_list(number));
-      kept_bytes += by_entry.size() * sizeof(TermSet);
-      by_list.resize(kinds.size());
-      by_list[number] = std::move(by_entry);
-    }
-    return by_list;
-  }
-
-  Result<std::vector<TermSet>> cell_terms(const CellGroup& group) {
-    ChunkReader& chunk = *group.chunk;
-    LeafTerms::OfColumn& column = terms_of(chunk);
-    std::vector<TermSet> by_cell(group.cells.size());
-    TRY_ASSIGN(by_list, variable_terms(chunk));
-    if (by_list.empty() && column.all == 0U) return by_cell;
-    TRY_ASSIGN(codes, chunk.load_codes());
-    for (std::size_t i = 0; i < by_cell.size(); ++i) {
-      const std::uint32_t value = group.cells[i].value;
-      by_cell[i] = template_terms(chunk, column, codes[value]);
-      if (by_list.empty()) continue;
-      const auto whole = TemplatePiece::of(chunk.column().templates[codes[value]]);
-      for (std::size_t number = 0; number < whole.variables.size(); ++number) {
-        const std::vector<TermSet>& by_entry = by_list[whole.variables[number].list];
-        if (!by_entry.empty()) by_cell[i] |= by_entry[chunk.variable(value, whole, number).entry];
-      }
-    }
-    return by_cell;
-  }
-
-  // The terms of a message that was split are those of its shape and its members.
-  Result<std::vector<TermSet>> message_terms(const CellGroup& group) {
-    Rows rows(group.cells.size());
-    std::ranges::transform(group.cells, rows.begin(), &StoredCell::value);
-    const auto add_members = [&](const Shape& shape, std::vector<FieldSource>& out) {
-      if (const auto [known, is_new] = terms_.shapes.try_emplace(&shape); is_new) {
-        known->second = matcher_.terms_in(shape);
-        terms_.bytes += 2 * sizeof *known;
-      }
-      for (const Slot& slot : shape.slots) {
-        if (is_member(slot.kind) && possible_in(slot) != 0) out.push_back({.slot = &slot});
-      }
-    };
-    TRY_ASSIGN(members, values_.locate(rows, add_members));
-    TRY_ASSIGN(shapes, block_.row_shapes());
-    std::vector<TermSet> by_row(rows.size());
-    for (std::size_t i = 0; i < rows.size(); ++i)
-      by_row[i] = terms_.shapes.at(&block_.shape(shapes[rows[i]]));
-    for (const CellGroup& member : members) {
-      TRY_ASSIGN(by_cell, cell_terms(member));
-      for (std::size_t i = 0; i < by_cell.size(); ++i)
-        by_row[member.cells[i].position] |= by_cell[i];
-    }
-    return by_row;
-  }
-
   BlockFilter& filter_;
   BlockValues& values_;
   BlockReader& block_;
   const Node& node_;
-  LeafTerms& terms_;
+  BlockTerms terms_;
   TermMatcher& matcher_;
   const Selection rows_;
   const Depth depth_;
   // Set while texts are searched for Node::written instead of the condition.
   const query::InlinePair* written_ = nullptr;
   std::vector<MatchExtent> extents_;
-  // The results of possible_in(), by chunk.
-  std::vector<std::optional<TermSet>> possible_;
+  bool has_searched_ = false;
+  // By position: true if the shape shows that the row has the field. Set only for written_.
+  std::vector<bool> has_field_;
 };
 
 Result<void> BlockFilter::admit(std::string_view text) {
@@ -490,10 +443,11 @@ Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows, D
   // Further conditions examine the templates again in each block.
   constexpr std::size_t kTermsBytesMax = std::size_t{6} << 20;
   // Thousands of conditions take long even if none of them examines a text.
-  unchecked_bytes_ += rows.size() + values_.slot_count();
+  unchecked_bytes_ +=
+      rows.size() + values_.block().header().shapes.size() + values_.block().chunks().size();
   TRY(admit({}));
   const auto [known, is_new] = terms_.try_emplace(&node, node);
-  LeafTerms& terms = known->second;
+  FileTerms& terms = known->second;
   terms_bytes_ -= terms.bytes;
   // The matcher for a regular expression has a compiled copy of it.
   if (is_new) terms.bytes = node.condition.regex() == nullptr ? 4U << 10U : 64U << 10U;
@@ -516,15 +470,48 @@ Result<BlockFilter::Rows> BlockFilter::match_leaf(const Node& node, Rows rows, D
 // ---------------------------------------------------------------- the tree
 
 MatchExtent BlockFilter::extent_of(const Node& node, const Run& run) {
+  auto& [last_node, last_run, extent] = last_extent_;
+  if (last_node == &node && last_run == &run) return extent;
+  last_node = &node;
+  last_run = &run;
+  // The Bloom filter comes first, because it needs no dictionary.
+  extent = extent_of(node, run, false);
+  if (extent == MatchExtent::kUnknown) extent = extent_of(node, run, true);
+  // A condition that was cancelled has an arbitrary result.
+  if (!query::may_continue(0)) extent = MatchExtent::kUnknown;
+  return extent;
+}
+
+MatchExtent BlockFilter::extent_by_counts(const Node& leaf, const Run& run) {
+  // Long values and slow patterns are left to the block, where their time and memory are limited.
+  constexpr std::size_t kValueBytesMax = 256;
+  if (query::is_msg(leaf.name) || leaf.name == query::kLineName) return MatchExtent::kUnknown;
+  const auto found = run_values_.find(run, leaf.name).value_or(std::nullopt);
+  // Without the field, a record may have the pair in its text.
+  if (!found || !found->is_only_source || (leaf.written && !found->without_value.empty()))
+    return MatchExtent::kUnknown;
+  bool has_match = false;
+  bool has_other = !found->without_value.empty();
+  for (const CodeCount& value : found->values) {
+    const std::string_view text =
+        values_.dictionary().columns[found->source.slot->column].templates[value.code].text;
+    if (text.size() > kValueBytesMax) return MatchExtent::kUnknown;
+    (field_holds(leaf, found->source, text) ? has_match : has_other) = true;
+    if (has_match && has_other) return MatchExtent::kUnknown;
+  }
+  return all_if(has_match);
+}
+
+MatchExtent BlockFilter::extent_of(const Node& node, const Run& run, bool use_counts) {
   switch (node.kind) {
     case Node::Kind::kNot:
-      return query::opposite(extent_of(node.children.front(), run));
+      return query::opposite(extent_of(node.children.front(), run, use_counts));
     case Node::Kind::kAll:
     case Node::Kind::kAny: {
       const MatchExtent deciding = all_if(node.kind == Node::Kind::kAny);
       MatchExtent extent = query::opposite(deciding);
       for (const Node& child : node.children) {
-        const MatchExtent of_child = extent_of(child, run);
+        const MatchExtent of_child = extent_of(child, run, use_counts);
         if (of_child == deciding) return deciding;
         if (of_child == MatchExtent::kUnknown) extent = of_child;
       }
@@ -533,7 +520,9 @@ MatchExtent BlockFilter::extent_of(const Node& node, const Run& run) {
     case Node::Kind::kText:
     case Node::Kind::kField:
       if (node.tests_stream()) return MatchExtent::kUnknown;
-      return keys_.may_match(node, run.block) ? MatchExtent::kUnknown : MatchExtent::kNone;
+      if (!keys_.may_match(node, run.block)) return MatchExtent::kNone;
+      return use_counts && node.kind == Node::Kind::kField ? extent_by_counts(node, run)
+                                                           : MatchExtent::kUnknown;
     case Node::Kind::kLevels:
     case Node::Kind::kTime:
       break;
@@ -543,7 +532,7 @@ MatchExtent BlockFilter::extent_of(const Node& node, const Run& run) {
 }
 
 Result<BlockFilter::Rows> BlockFilter::matches(const Node& node, const Run& bounds, Rows rows) {
-  const MatchExtent extent = rows.empty() ? MatchExtent::kNone : extent_of(node, bounds);
+  const MatchExtent extent = rows.empty() ? MatchExtent::kNone : extent_of(node, bounds, false);
   if (extent == MatchExtent::kNone) return Rows();
   if (extent == MatchExtent::kAll) return rows;
   TRY(query::check_work(rows.size()));

@@ -2,27 +2,26 @@
 
 // Evaluates queries on the blocks of one column file, with the results of query::matches().
 //
-// A condition reads only the columns in which it can match. There, its terms (term_matcher.h)
+// A condition reads only the columns in which it can match. There, its terms (block_terms.h)
 // decide most values from their templates and variables. The other values are rebuilt, and the
 // condition is applied once to each distinct one.
 
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <optional>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
 #include "storage/columns/column_reader.h"
-#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
+#include "storage/columns/search/block_terms.h"
 #include "storage/columns/search/block_values.h"
 #include "storage/columns/search/filter_keys.h"
-#include "storage/columns/search/term_matcher.h"
+#include "storage/columns/search/run_values.h"
 #include "storage/query/condition.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/vector.h"
@@ -42,11 +41,15 @@ class BlockFilter {
       : values_(values),
         streams_(std::move(streams)),
         is_overdue_(std::move(is_overdue)),
-        keys_(reader) {}
+        keys_(reader),
+        run_values_(reader, values) {}
 
   [[nodiscard]] const KeyFilter& keys() const { return keys_; }
 
-  // Returns the result for a searchable run as a whole, from the directory and the Bloom filter.
+  [[nodiscard]] RunValues& run_values() { return run_values_; }
+
+  // Returns the result for a searchable element of Head::runs as a whole, from the directory, the
+  // Bloom filter and the precomputed counts.
   [[nodiscard]] query::MatchExtent extent_of(const query::Node& node, const Run& run);
 
   using Rows = std::vector<query::Row>;
@@ -63,24 +66,10 @@ class BlockFilter {
   // The last step of a condition. What the terms leave undecided counts as a match with kTerms.
   enum class Depth : std::uint8_t { kTerms, kText };
 
-  // A condition's terms in the dictionary, each computed on first use.
-  struct LeafTerms {
-    struct OfColumn {
-      // By code.
-      std::vector<std::optional<TermSet>> templates;
-      // Their union, once all are known.
-      std::optional<TermSet> all;
-      // The rows of the blocks that were searched before that.
-      std::size_t examined = 0;
-    };
-
-    explicit LeafTerms(const query::Node& leaf) : matcher(leaf) {}
-    TermMatcher matcher;
-    std::map<std::uint16_t, OfColumn> columns;
-    boost::unordered_flat_map<const Shape*, TermSet> shapes;
-    std::size_t bytes = 0;
-  };
-
+  // Implements the public method. Without `use_counts`, the run need not be one of the head.
+  [[nodiscard]] query::MatchExtent extent_of(const query::Node& node, const Run& run,
+                                             bool use_counts);
+  [[nodiscard]] query::MatchExtent extent_by_counts(const query::Node& leaf, const Run& run);
   [[nodiscard]] Result<Rows> match_children(const query::Node& node, const Run& bounds,
                                             const Rows& rows);
   [[nodiscard]] Result<Rows> match_levels(const query::Node& node, Rows rows);
@@ -95,8 +84,11 @@ class BlockFilter {
   const std::function<bool()> is_overdue_;
   std::size_t unchecked_bytes_ = 0;
   KeyFilter keys_;
-  std::map<const query::Node*, LeafTerms> terms_;
-  // The total of LeafTerms::bytes.
+  RunValues run_values_;
+  // The last result of extent_of(), which a scan needs several times.
+  std::tuple<const query::Node*, const Run*, query::MatchExtent> last_extent_;
+  std::map<const query::Node*, FileTerms> terms_;
+  // The total of FileTerms::bytes.
   std::size_t terms_bytes_ = 0;
 };
 

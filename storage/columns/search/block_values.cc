@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <limits>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -25,6 +25,7 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
@@ -194,7 +195,8 @@ BlockValues::BlockValues(const ColumnReader& reader, MemoryCheck memory)
 
 Result<void> BlockValues::account(std::size_t& part, std::size_t bytes) {
   const std::size_t total = metadata_bytes_ + block_bytes_ + cell_bytes_ + arena_bytes_ +
-                            scratch_bytes_ + filter_bytes_ + field_bytes_ - part + bytes;
+                            scratch_bytes_ + filter_bytes_ + class_bytes_ + pair_bytes_ - part +
+                            bytes;
   if (total > kBlockMemoryBytesMax) {
     return fail(Errc::kTooLarge, "column file: the search of a block needs too much memory");
   }
@@ -231,8 +233,6 @@ Result<void> BlockValues::open(std::uint32_t number) {
   opened->budget().set_check([this](std::size_t bytes) { return account(block_bytes_, bytes); });
   // For the selections of the filter.
   TRY(opened->budget().reserve(4 * opened->header().rows() * sizeof(query::Row)));
-  index_slots(*opened);
-  TRY(opened->budget().reserve(slot_count() * sizeof(SlotUse)));
   block_ = std::move(opened);
   block_number_ = number;
   ++stats_.blocks_opened;
@@ -240,27 +240,10 @@ Result<void> BlockValues::open(std::uint32_t number) {
   return {};
 }
 
-void BlockValues::index_slots(const BlockReader& block) {
-  slot_uses_.resize(1);
-  first_slots_.clear();
-  last_uses_.assign(block.header().chunks.size(), 0);
-  for (std::uint32_t shape = 0; shape < block.header().shapes.size(); ++shape) {
-    first_slots_.push_back(slot_uses_.size());
-    for (const Slot& slot : block.shape(shape).slots) {
-      const auto number = static_cast<std::uint32_t>(slot_uses_.size());
-      const std::uint32_t previous =
-          slot.has_column() ? std::exchange(last_uses_[block.chunk_of(slot)], number) : 0;
-      const bool repeats = previous >= first_slots_.back();
-      slot_uses_.push_back({.shape = shape,
-                            .earlier = repeats ? slot_uses_[previous].earlier + 1 : 0,
-                            .previous = previous});
-    }
-  }
-}
-
 std::span<const std::optional<Level>> BlockValues::shape_levels() {
-  while (levels_.size() < block_->header().shapes.size())
-    levels_.push_back(block_->shape(levels_.size()).level());
+  if (!levels_.empty()) return levels_;
+  levels_.resize(block_->header().shapes.size());
+  for (std::size_t i = 0; i < levels_.size(); ++i) levels_[i] = block_->shape(i).level;
   return levels_;
 }
 
@@ -283,62 +266,91 @@ Result<ReadRecord> BlockValues::record(query::Row row) {
 
 // ---------------------------------------------------------------- locating
 
-BlockValues::Field& BlockValues::field(std::string_view name) {
+Result<BlockValues::KnownClasses*> BlockValues::find_classes(const SlotFilter& filter) {
   // A query may have thousands of names, and a file thousands of shapes.
-  constexpr std::size_t kFieldBytesMax = std::size_t{4} << 20;
-  if (const auto known = fields_.find(name); known != fields_.end()) return known->second;
-  if (field_bytes_ > kFieldBytesMax) {
-    fields_.clear();
-    field_bytes_ = 0;
+  constexpr std::size_t kClassBytesMax = std::size_t{8} << 20;
+  std::pair key(filter.purpose, std::string(filter.name));
+  if (const auto known = classes_.find(key); known != classes_.end()) return &known->second;
+  if (class_bytes_ > kClassBytesMax) {
+    classes_.clear();
+    class_bytes_ = 0;
   }
-  auto& [key, added] = *fields_.try_emplace(std::string(name)).first;
-  added.name = key;
-  return added;
+  KnownClasses added{.of_file = ShapeClasses(*dictionary_, filter.is_wanted)};
+  // A filter that was cancelled has selected arbitrary slots.
+  TRY(query::check_work(dictionary_->slots.size() * sizeof(Slot)));
+  return &classes_.emplace(std::move(key), std::move(added)).first->second;
 }
 
-std::span<const FieldSource> BlockValues::sources(Field& field, const Shape& shape) {
-  const auto [known, is_new] =
-      field.sources.try_emplace(static_cast<std::uint32_t>(&shape - dictionary_->shapes.data()));
-  if (is_new) {
-    known->second = sources_of(field.name, shape);
-    field_bytes_ += (2 + known->second.capacity()) * sizeof(FieldSource);
+Result<void> BlockValues::charge(KnownClasses& known, std::size_t shapes) {
+  const std::size_t bytes = known.of_file.memory_bytes() + shapes * sizeof(SlotList);
+  if (bytes > known.bytes) {
+    TRY(account(class_bytes_, class_bytes_ + bytes - known.bytes));
+    known.bytes = bytes;
   }
-  return known->second;
+  return query::check_work(shapes * sizeof(Shape));
 }
 
-bool BlockValues::has_value_per_row(const Slot& slot) const {
-  std::size_t shapes = 0;
-  for (auto use = last_uses_[block_->chunk_of(slot)]; use != 0; use = slot_uses_[use].previous) {
-    if (slot_uses_[use].earlier != 0) return false;
-    ++shapes;
+Result<const BlockClasses*> BlockValues::classify(const SlotFilter& filter) {
+  TRY_ASSIGN(known, find_classes(filter));
+  if (known->opened == stats_.blocks_opened) return &known->of_block;
+  known->of_block = known->of_file.classify(block_->header().shapes);
+  for (const SlotList slots : known->of_block.slots) {
+    for (const Slot& slot : slots) {
+      if (slot.has_column() && block_->find_chunk(slot.column) == nullptr)
+        return corrupt("shape of a block");
+    }
   }
-  return shapes == block_->header().shapes.size();
+  TRY(charge(*known, block_->header().shapes.size()));
+  known->opened = stats_.blocks_opened;
+  return &known->of_block;
 }
 
-Result<std::span<const std::uint32_t>> BlockValues::value_starts(const Slot& slot) {
-  std::optional<std::vector<std::uint32_t>>& known = value_starts_[block_->chunk_of(slot)];
+Result<BlockClasses> BlockValues::classify_by_field(std::string_view name,
+                                                    std::span<const std::uint32_t> shapes) {
+  TRY_ASSIGN(known, find_classes({.purpose = SlotFilter::Purpose::kField,
+                                  .name = name,
+                                  .is_wanted = std::bind_front(concerns, name)}));
+  BlockClasses classes = known->of_file.classify(shapes);
+  TRY(charge(*known, shapes.size()));
+  return classes;
+}
+
+Result<std::span<const std::uint32_t>> BlockValues::value_starts(ChunkReader& chunk,
+                                                                 const BlockClasses& classes) {
+  auto& known = value_starts_[static_cast<std::size_t>(&chunk - block_->chunks().data())];
   if (known) return *known;
-  if (has_value_per_row(slot)) return known.emplace();
-  std::vector<std::uint32_t> by_shape(block_->header().shapes.size());
-  for (auto use = last_uses_[block_->chunk_of(slot)]; use != 0; use = slot_uses_[use].previous)
-    ++by_shape[slot_uses_[use].shape];
+  const auto is_in_chunk = [&chunk](const Slot& slot) {
+    return slot.is_in(chunk.location().column);
+  };
+  std::vector<std::uint32_t> by_class(classes.slots.size());
+  for (std::size_t i = 0; i < by_class.size(); ++i) {
+    TRY(query::check_work(classes.slots[i].size()));
+    by_class[i] = static_cast<std::uint32_t>(std::ranges::count_if(classes.slots[i], is_in_chunk));
+  }
+  // A field that every record has is found without reading the shapes of the rows.
+  if (std::ranges::count(by_class, 1) == std::ssize(by_class)) {
+    chunk.set_size(block_->header().rows());
+    return known.emplace();
+  }
   TRY_ASSIGN(shapes, block_->row_shapes());
   TRY(query::check_work(shapes.size_bytes()));
   TRY(block_->budget().reserve(shapes.size_bytes()));
   std::vector<std::uint32_t>& starts = known.emplace(shapes.size());
-  std::uint32_t values = 0;
+  std::size_t values = 0;
   for (std::size_t row = 0; row < shapes.size(); ++row) {
-    starts[row] = std::exchange(values, values + by_shape[shapes[row]]);
+    starts[row] = static_cast<std::uint32_t>(values);
+    values += by_class[classes.by_shape[shapes[row]]];
   }
+  chunk.set_size(values);
   return starts;
 }
 
-// Where the cells of one source of one shape go.
+// Where the cells of one source of one class go.
 struct BlockValues::CellTarget {
   std::size_t group = 0;
   // As value_starts().
   std::span<const std::uint32_t> starts = {};
-  // As in SlotUse.
+  // As in Slot.
   std::uint32_t earlier = 0;
 
   [[nodiscard]] std::uint32_t value_of(query::Row row) const {
@@ -346,28 +358,21 @@ struct BlockValues::CellTarget {
   }
 };
 
-Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source, std::size_t shape,
-                                                       std::vector<CellGroup>& groups,
-                                                       std::span<std::size_t> first_groups) {
-  const Slot* const slot = source.slot;
-  ChunkReader* const chunk = slot == nullptr ? nullptr : &block_->chunk(block_->chunk_of(*slot));
+Result<BlockValues::CellTarget> BlockValues::target_of(const FieldSource& source,
+                                                       const BlockClasses& classes,
+                                                       std::vector<CellGroup>& groups) {
+  ChunkReader* const chunk = source.is_split() ? nullptr : block_->find_chunk(source.slot->column);
   const auto fits = [&](const CellGroup& group) {
     return group.chunk == chunk && group.source.reading == source.reading &&
-           group.source.path == source.path;
+           group.source.path == source.path &&
+           (chunk != nullptr || group.source.object() == source.object());
   };
-  std::size_t group = 0;
-  if (slot != nullptr) {
-    std::size_t& first = first_groups[block_->chunk_of(*slot)];
-    group = first = std::min(first, groups.size());
-  }
-  while (group < groups.size() && !fits(groups[group])) ++group;
+  TRY(query::check_work(groups.size()));
+  const auto group = static_cast<std::size_t>(std::ranges::find_if(groups, fits) - groups.begin());
   if (group == groups.size()) groups.push_back({.source = source, .chunk = chunk});
-  if (slot == nullptr) return CellTarget{.group = group};
-  TRY_ASSIGN(starts, value_starts(*slot));
-  const auto number = static_cast<std::size_t>(slot - block_->shape(shape).slots.data());
-  return CellTarget{.group = group,
-                    .starts = starts,
-                    .earlier = slot_uses_[first_slots_[shape] + number].earlier};
+  if (chunk == nullptr) return CellTarget{.group = group};
+  TRY_ASSIGN(starts, value_starts(*chunk, classes));
+  return CellTarget{.group = group, .starts = starts, .earlier = source.slot->earlier};
 }
 
 Result<void> BlockValues::admit_cells(std::size_t cells, std::size_t rows) {
@@ -378,70 +383,58 @@ Result<void> BlockValues::admit_cells(std::size_t cells, std::size_t rows) {
   return account(cell_bytes_, std::max(cell_bytes_, cells * sizeof(StoredCell) + rows * kRowBytes));
 }
 
-std::optional<std::vector<CellGroup>> BlockValues::common_group(AddSources add_sources) {
-  const auto key_of = [](const FieldSource& source) {
-    return std::tuple(source.slot == nullptr ? -1 : source.slot->column, source.reading,
-                      source.path);
-  };
-  std::vector<FieldSource> first;
-  std::vector<FieldSource> other;
-  add_sources(block_->shape(0), first);
-  const Slot* const slot = first.empty() ? nullptr : first[0].slot;
-  if (first.size() > 1 || (slot != nullptr && !has_value_per_row(*slot))) return std::nullopt;
-  for (std::size_t shape = 1; shape < block_->header().shapes.size(); ++shape) {
-    other.clear();
-    add_sources(block_->shape(shape), other);
-    if (!std::ranges::equal(first, other, {}, key_of, key_of)) return std::nullopt;
-  }
-  if (first.empty()) return std::vector<CellGroup>();
-  ChunkReader* const chunk = slot == nullptr ? nullptr : &block_->chunk(block_->chunk_of(*slot));
-  if (chunk != nullptr) chunk->set_size(block_->header().rows());
-  return std::vector<CellGroup>{{.source = first[0], .chunk = chunk}};
+Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, const SlotFilter& filter,
+                                                   AddSources add_sources) {
+  if (rows.empty()) return {};
+  TRY_ASSIGN(classes, classify(filter));
+  return locate(rows, *classes, add_sources);
 }
 
-Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, AddSources add_sources) {
-  // A field that every record has is found without reading the shapes of the rows. Trying that does
-  // not pay for a few rows among many shapes.
-  const std::size_t shapes = block_->header().shapes.size();
-  auto groups = shapes != 0 && shapes <= rows.size() ? common_group(add_sources) : std::nullopt;
-  if (!groups) return locate_by_shape(rows, add_sources);
-  TRY(admit_cells(groups->size() * rows.size(), rows.size()));
-  for (CellGroup& group : *groups) {
-    group.cells.resize(rows.size());
-    std::ranges::transform(rows, group.cells.begin(), [position = 0U](query::Row row) mutable {
-      return StoredCell{.position = position++, .value = row};
-    });
-  }
-  return *std::move(groups);
-}
-
-Result<std::vector<CellGroup>> BlockValues::locate_by_shape(Selection rows,
-                                                            AddSources add_sources) {
-  TRY_ASSIGN(shapes, block_->row_shapes());
-  std::vector<std::uint32_t> uses(block_->header().shapes.size());
-  for (const query::Row row : rows) ++uses[shapes[row]];
+Result<std::vector<CellGroup>> BlockValues::locate(Selection rows, const BlockClasses& classes,
+                                                   AddSources add_sources) {
   std::vector<CellGroup> groups;
-  std::vector first_groups(last_uses_.size(), std::numeric_limits<std::size_t>::max());
-  std::vector<std::size_t> sizes;
-  std::size_t cells = 0;
-  // Those of each shape follow each other.
   std::vector<CellTarget> targets;
-  std::vector<std::uint32_t> first_targets(uses.size() + 1);
+  std::vector<std::uint32_t> first_targets = {0};
   std::vector<FieldSource> sources;
-  for (std::size_t shape = 0; shape < uses.size(); ++shape) {
+  bool has_one_each = true;
+  for (const SlotList slots : classes.slots) {
     sources.clear();
-    if (uses[shape] != 0) add_sources(block_->shape(shape), sources);
+    add_sources(slots, sources);
+    has_one_each = has_one_each && sources.size() == 1;
     for (const FieldSource& source : sources) {
-      TRY_ASSIGN(target, target_of(source, shape, groups, first_groups));
+      TRY_ASSIGN(target, target_of(source, classes, groups));
+      has_one_each = has_one_each && target.group == 0 && target.starts.empty();
       targets.push_back(target);
-      sizes.resize(groups.size());
-      sizes[target.group] += uses[shape];
-      cells += uses[shape];
     }
-    first_targets[shape + 1] = static_cast<std::uint32_t>(targets.size());
+    first_targets.push_back(static_cast<std::uint32_t>(targets.size()));
   }
-  TRY(admit_cells(cells, rows.size()));
-  if (cells == 0) return groups;
+  if (groups.empty() || rows.empty()) return {};
+  if (!has_one_each) {
+    TRY(add_cells(rows, classes, targets, first_targets, groups));
+    std::erase_if(groups, [](const CellGroup& group) { return group.cells.empty(); });
+    return groups;
+  }
+  TRY(admit_cells(rows.size(), rows.size()));
+  groups[0].cells.resize(rows.size());
+  std::ranges::transform(rows, groups[0].cells.begin(), [position = 0U](query::Row row) mutable {
+    return StoredCell{.position = position++, .value = row};
+  });
+  return groups;
+}
+
+Result<void> BlockValues::add_cells(Selection rows, const BlockClasses& classes,
+                                    std::span<const CellTarget> targets,
+                                    std::span<const std::uint32_t> first_targets,
+                                    std::vector<CellGroup>& groups) {
+  TRY_ASSIGN(shapes, block_->row_shapes());
+  std::vector<std::uint32_t> uses(classes.slots.size());
+  for (const query::Row row : rows) ++uses[classes.by_shape[shapes[row]]];
+  std::vector<std::size_t> sizes(groups.size());
+  for (std::size_t number = 0; number < uses.size(); ++number) {
+    for (std::size_t i = first_targets[number]; i < first_targets[number + 1]; ++i)
+      sizes[targets[i].group] += uses[number];
+  }
+  TRY(admit_cells(std::accumulate(sizes.begin(), sizes.end(), std::size_t{0}), rows.size()));
   std::vector<StoredCell*> next(groups.size());
   for (std::size_t i = 0; i < groups.size(); ++i) {
     groups[i].cells.resize(sizes[i]);
@@ -449,12 +442,62 @@ Result<std::vector<CellGroup>> BlockValues::locate_by_shape(Selection rows,
   }
   for (std::uint32_t position = 0; position < rows.size(); ++position) {
     const query::Row row = rows[position];
-    for (std::size_t i = first_targets[shapes[row]], end = first_targets[shapes[row] + 1]; i < end;
-         ++i) {
+    const std::uint32_t number = classes.by_shape[shapes[row]];
+    for (std::size_t i = first_targets[number], end = first_targets[number + 1]; i < end; ++i)
       *next[targets[i].group]++ = {.position = position, .value = targets[i].value_of(row)};
-    }
   }
-  return groups;
+  return {};
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate_field(Selection rows, std::string_view name,
+                                                         AddSources add_sources) {
+  return locate(rows,
+                {.purpose = SlotFilter::Purpose::kField,
+                 .name = name,
+                 .is_wanted = std::bind_front(concerns, name)},
+                add_sources);
+}
+
+Result<const BlockClasses*> BlockValues::classify_by_column(std::uint16_t column) {
+  // The slots of a layout are read one after another, and its few classes serve for all of them.
+  // Classes that have one slot of a column have all its slots.
+  constexpr std::size_t kSharedClassesMax = 32;
+  for (const auto& [key, known] : classes_) {
+    if (key.first == SlotFilter::Purpose::kLayout && known.opened == stats_.blocks_opened &&
+        known.of_block.slots.size() <= kSharedClassesMax && known.of_file.has_column(column))
+      return &known.of_block;
+  }
+  const auto is_wanted = [column](const Slot& slot) { return slot.is_in(column); };
+  return classify({.purpose = SlotFilter::Purpose::kColumn,
+                   .name = std::to_string(column),
+                   .is_wanted = is_wanted});
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate_column(
+    Selection rows, std::uint16_t column,
+    FunctionRef<std::optional<Reading>(const Slot&)> reading_of) {
+  const auto add_sources = [&](SlotList slots, std::vector<FieldSource>& out) {
+    for (const Slot& slot : slots) {
+      if (const auto reading = slot.is_in(column) ? reading_of(slot) : std::nullopt)
+        out.push_back({.slot = &slot, .reading = *reading});
+    }
+  };
+  TRY_ASSIGN(classes, classify_by_column(column));
+  return locate(rows, *classes, add_sources);
+}
+
+Result<std::vector<CellGroup>> BlockValues::locate_object(Selection rows, std::string_view name) {
+  const auto is_wanted = [name](const Slot& slot) {
+    return name.empty() ? is_whole_message(slot.kind)
+                        : slot.kind == SlotKind::kSplitField && slot.name == name;
+  };
+  const auto add_sources = [name](SlotList slots, std::vector<FieldSource>& out) {
+    if (name.empty() && message_source(slots).is_split()) out.emplace_back();
+    if (!name.empty() && !slots.empty()) out.push_back({.slot = &slots.front().get()});
+  };
+  return locate(rows,
+                {.purpose = SlotFilter::Purpose::kObject, .name = name, .is_wanted = is_wanted},
+                add_sources);
 }
 
 // ---------------------------------------------------------------- decoding
@@ -490,27 +533,56 @@ Result<BlockValues::Pieces> BlockValues::pieces_of(const CellGroup& group) {
   const Reading reading = group.source.reading;
   const bool has_selector = group.find_pairs != nullptr;
   if (reading != Reading::kPairs && !has_selector) return Pieces(group, {});
-  auto& pairs = field(group.source.path).pairs[{group.chunk->location().column, has_selector}];
+  constexpr std::size_t kPairBytesMax = std::size_t{4} << 20;
+  std::tuple key(std::string(group.source.path), group.chunk->location().column, has_selector);
+  if (pair_bytes_ > kPairBytesMax && !pairs_.contains(key)) {
+    pairs_.clear();
+    pair_bytes_ = 0;
+  }
+  auto& pairs = pairs_[std::move(key)];
   const std::size_t templates = group.chunk->column().templates.size();
-  TRY(account(field_bytes_, field_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
+  TRY(account(pair_bytes_, pair_bytes_ + (templates - pairs.size()) * sizeof pairs.front()));
   pairs.resize(templates);
   return Pieces(group, pairs);
 }
 
-Result<Vector> BlockValues::split_messages(const CellGroup& group, Arena& arena) {
+Result<Vector> BlockValues::split_texts(const CellGroup& group, Arena& arena) {
   TRY_ASSIGN(codes, arena.allocate<std::uint32_t>(group.cells.size()));
   EntryList entries(arena);
   for (std::size_t i = 0; i < codes.size(); ++i) {
-    TRY_ASSIGN(message, block_->message(group.cells[i].value));
-    TRY(query::check_work(message.size()));
-    TRY_ASSIGN(copy, arena.copy(message));
+    TRY_ASSIGN(text, block_->object_text(group.cells[i].value, group.source.object()));
+    TRY(query::check_work(text.size()));
+    TRY_ASSIGN(copy, arena.copy(text));
     codes[i] = entries.add(copy);
   }
   return entries.finish(codes);
 }
 
+Result<void> BlockValues::each_partial_text(
+    const CellGroup& group, std::span<const std::uint16_t> columns,
+    FunctionRef<Result<void>(StoredCell, std::string_view)> visit) {
+  // By column, as value_starts().
+  std::vector<std::optional<std::span<const std::uint32_t>>> starts(dictionary_->columns.size());
+  for (const std::uint16_t column : columns) {
+    TRY_ASSIGN(classes, classify_by_column(column));
+    TRY_ASSIGN(of_column, value_starts(*block_->find_chunk(column), *classes));
+    starts[column] = of_column;
+  }
+  for (const StoredCell cell : group.cells) {
+    const auto value_of = [&](const Slot& slot) {
+      return starts[slot.column].transform(
+          [&](std::span<const std::uint32_t> known) -> std::size_t {
+            return CellTarget{.starts = known, .earlier = slot.earlier}.value_of(cell.value);
+          });
+    };
+    TRY_ASSIGN(text, block_->partial_text(cell.value, group.source.object(), value_of));
+    TRY(visit(cell, text));
+  }
+  return {};
+}
+
 Result<Vector> BlockValues::stored(const CellGroup& group, Arena& arena, Sampling sampling) {
-  if (group.chunk == nullptr) return split_messages(group, arena);
+  if (group.chunk == nullptr) return split_texts(group, arena);
   ChunkReader& chunk = *group.chunk;
   TRY_ASSIGN(templates, chunk.load_codes());
   TRY_ASSIGN(pieces, pieces_of(group));
@@ -565,7 +637,7 @@ Result<void> BlockValues::take_numbers(CellGroup& group,
       kind_bit(VariableKind::kInteger) | kind_bit(VariableKind::kDotted);
   const Reading reading = group.source.reading;
   if (group.chunk == nullptr || (group.chunk->location().variable_kinds & kDecimalKinds) == 0 ||
-      !(always_has_value(reading) || reading == Reading::kPairs)) {
+      !(always_has_value(reading) || reading == Reading::kNonNull || reading == Reading::kPairs)) {
     return {};
   }
   ChunkReader& chunk = *group.chunk;
@@ -623,17 +695,16 @@ Result<Vector> BlockValues::first_values(std::span<const CellGroup> groups, std:
 
 Result<Vector> BlockValues::text(std::string_view name, Selection rows, Arena& arena,
                                  Sampling sampling) {
-  Field& named = field(name);
   std::size_t round = 0;
   bool has_more = false;
-  const auto add_source = [&](const Shape& shape, std::vector<FieldSource>& out) {
-    const std::span<const FieldSource> all = sources(named, shape);
+  const auto add_source = [&](SlotList slots, std::vector<FieldSource>& out) {
+    const std::vector<FieldSource> all = sources_of(name, slots);
     if (round >= all.size()) return;
     out.push_back(all[round]);
     has_more = has_more || (round + 1 < all.size() && !always_has_value(all[round].reading));
   };
   const auto read = [&](Selection some) -> Result<Vector> {
-    TRY_ASSIGN(groups, locate(some, add_source));
+    TRY_ASSIGN(groups, locate_field(some, name, add_source));
     return first_values(groups, some.size(), arena, sampling);
   };
   // Nearly always the first source has the value, or is the only one. Each further round asks the

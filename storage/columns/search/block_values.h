@@ -3,16 +3,15 @@
 // Decodes the values of selected rows from the columns of a block. The filter (block_filter.h) and
 // the executor's view of a block (column_rows.h) are built on it.
 
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -24,6 +23,7 @@
 #include "storage/columns/dictionary.h"
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -37,14 +37,14 @@ namespace lignum::columns {
 struct StoredCell {
   // The position of the row in the selection.
   std::uint32_t position = 0;
-  // The number of the value in its chunk, or the row for a message that was split.
+  // The number of the value in its chunk, or the row for a text that was split.
   std::uint32_t value = 0;
 };
 
 // Cells of one column that are read in the same way, whatever the shapes of their rows.
 struct CellGroup {
   FieldSource source;
-  // Null for messages that were split.
+  // Null for texts that were split.
   ChunkReader* chunk = nullptr;
   std::vector<StoredCell> cells = {};
   // If set, only the part of a template that it selects for `source.path` is read.
@@ -54,6 +54,16 @@ struct CellGroup {
 // What a caller accepts in place of a text: nothing else, another text with the same mask
 // (query::RowBlock::pattern_samples()), or its template.
 enum class Sampling : std::uint8_t { kNone, kByMask, kTemplate };
+
+// Selects the slots by which shapes are classified. The classes are kept for later blocks, so
+// filters with the same purpose and name must select the same slots.
+struct SlotFilter {
+  enum class Purpose : std::uint8_t { kField, kColumn, kObject, kLayout, kOther };
+
+  Purpose purpose = Purpose::kOther;
+  std::string_view name;
+  FunctionRef<bool(const Slot&)> is_wanted;
+};
 
 // Serves the blocks of one file, one at a time, and accounts for all memory of their search.
 // Methods fail as those of ColumnSearch. Not thread-safe.
@@ -69,8 +79,6 @@ class BlockValues {
   [[nodiscard]] BlockReader& block() { return *block_; }
   // By index in BlockHeader::shapes.
   [[nodiscard]] std::span<const std::optional<Level>> shape_levels();
-  // The slots of all shapes of the block. Each locate() may have to look at them.
-  [[nodiscard]] std::size_t slot_count() const { return slot_uses_.size() - 1; }
   [[nodiscard]] SearchStats stats() const;
 
   // The arena of results, and one that the filter resets as it likes.
@@ -79,25 +87,34 @@ class BlockValues {
   // Accounts for the memory in which the filter keeps what it knows about the file.
   [[nodiscard]] Result<void> set_filter_bytes(std::size_t bytes);
 
-  // What is known about a name in this file.
-  struct Field {
-    std::string_view name;
-    // By index in Dictionary::shapes.
-    boost::unordered_flat_map<std::uint32_t, std::vector<FieldSource>> sources;
-    // piece_with_field(), by column, by whether a PairSelector is used, and by code.
-    std::map<std::pair<std::uint16_t, bool>, std::vector<std::optional<FieldPiece>>> pairs;
-  };
-  // The result, and the sources taken from it, are valid until the next call for another name.
-  [[nodiscard]] Field& field(std::string_view name);
-  // `shape` is an element of Dictionary::shapes, which requires load_dictionary() or open().
-  [[nodiscard]] std::span<const FieldSource> sources(Field& field, const Shape& shape);
   [[nodiscard]] Result<const Dictionary*> load_dictionary();
+  // Requires load_dictionary() or open().
+  [[nodiscard]] const Dictionary& dictionary() const { return *dictionary_; }
 
-  // Returns a cell for each source of each row. `add_sources` is called once or twice for
-  // each shape of the rows, and possibly for other shapes of the block.
-  using AddSources = FunctionRef<void(const Shape&, std::vector<FieldSource>&)>;
+  // These two return classes that are valid until the next call of any method that takes a filter,
+  // a name or a column. The first one is for the shapes of the open block.
+  [[nodiscard]] Result<const BlockClasses*> classify(const SlotFilter& filter);
+  // Its classes have the slots that concern the name. `shapes` are indexes into Dictionary::shapes.
+  [[nodiscard]] Result<BlockClasses> classify_by_field(std::string_view name,
+                                                       std::span<const std::uint32_t> shapes);
+
+  // Returns a cell for each source of each row, in groups that are not empty. `add_sources` is
+  // called once for each class of the block, whether or not the rows have it.
+  using AddSources = FunctionRef<void(SlotList, std::vector<FieldSource>&)>;
   [[nodiscard]] Result<std::vector<CellGroup>> locate(query::Selection rows,
+                                                      const SlotFilter& filter,
                                                       AddSources add_sources);
+  // The same with the slots that concern a name.
+  [[nodiscard]] Result<std::vector<CellGroup>> locate_field(query::Selection rows,
+                                                            std::string_view name,
+                                                            AddSources add_sources);
+  // The same for those slots of one column for which `reading_of` returns a reading.
+  [[nodiscard]] Result<std::vector<CellGroup>> locate_column(
+      query::Selection rows, std::uint16_t column,
+      FunctionRef<std::optional<Reading>(const Slot&)> reading_of);
+  // The same for a split field, or for a split message if `name` is empty.
+  [[nodiscard]] Result<std::vector<CellGroup>> locate_object(query::Selection rows,
+                                                             std::string_view name);
   // Returns the stored text of each cell; for Reading::kPairs, only piece_with_field().
   [[nodiscard]] Result<query::Vector> stored(const CellGroup& group, query::Arena& arena,
                                              Sampling sampling = Sampling::kNone);
@@ -117,37 +134,46 @@ class BlockValues {
   [[nodiscard]] Result<query::Vector> first_values(std::span<const CellGroup> groups,
                                                    std::size_t rows, query::Arena& arena,
                                                    Sampling sampling = Sampling::kNone);
+  // Calls `visit` with BlockReader::partial_text() for each cell of a split text. It has the values
+  // in `columns`, which must have chunks.
+  [[nodiscard]] Result<void> each_partial_text(
+      const CellGroup& group, std::span<const std::uint16_t> columns,
+      FunctionRef<Result<void>(StoredCell, std::string_view)> visit);
   // The result lacks its stream and position, and is valid until the next call of any method.
   [[nodiscard]] Result<ReadRecord> record(query::Row row);
 
  private:
   struct CellTarget;
   class Pieces;
-  // A slot of one of the block's shapes. Those of a chunk form a list.
-  struct SlotUse {
-    std::uint32_t shape = 0;
-    // The number of earlier slots of the shape that have the same chunk.
-    std::uint32_t earlier = 0;
-    // An index into slot_uses_, or 0 at the end of the list.
-    std::uint32_t previous = 0;
+  struct KnownClasses {
+    ShapeClasses of_file;
+    // Those of the block that was open when SearchStats::blocks_opened had this value.
+    std::size_t opened = 0;
+    BlockClasses of_block = {};
+    std::size_t bytes = 0;
   };
 
-  void index_slots(const BlockReader& block);
-  // Returns the result of locate() without its cells if that does not depend on the rows' shapes:
-  // all shapes have no source, or the same one, whose chunk has one value for each row.
-  [[nodiscard]] std::optional<std::vector<CellGroup>> common_group(AddSources add_sources);
-  [[nodiscard]] bool has_value_per_row(const Slot& slot) const;
-  [[nodiscard]] Result<std::vector<CellGroup>> locate_by_shape(query::Selection rows,
-                                                               AddSources add_sources);
+  [[nodiscard]] Result<KnownClasses*> find_classes(const SlotFilter& filter);
+  [[nodiscard]] Result<const BlockClasses*> classify_by_column(std::uint16_t column);
+  // Accounts for what `known` has learned from this many shapes.
+  [[nodiscard]] Result<void> charge(KnownClasses& known, std::size_t shapes);
+  [[nodiscard]] Result<std::vector<CellGroup>> locate(query::Selection rows,
+                                                      const BlockClasses& classes,
+                                                      AddSources add_sources);
+  // Adds a group if none fits the source.
+  [[nodiscard]] Result<CellTarget> target_of(const FieldSource& source, const BlockClasses& classes,
+                                             std::vector<CellGroup>& groups);
+  // Fills the groups. The targets of each class begin at its element of `first_targets`.
+  [[nodiscard]] Result<void> add_cells(query::Selection rows, const BlockClasses& classes,
+                                       std::span<const CellTarget> targets,
+                                       std::span<const std::uint32_t> first_targets,
+                                       std::vector<CellGroup>& groups);
   [[nodiscard]] Result<void> admit_cells(std::size_t cells, std::size_t rows);
-  // Adds a group if none fits the source. `first_groups` has the first group of each chunk, or a
-  // number beyond all groups.
-  [[nodiscard]] Result<CellTarget> target_of(const FieldSource& source, std::size_t shape,
-                                             std::vector<CellGroup>& groups,
-                                             std::span<std::size_t> first_groups);
-  // Returns the number of the chunk's values before each row, or nothing if each row has one.
-  [[nodiscard]] Result<std::span<const std::uint32_t>> value_starts(const Slot& slot);
-  [[nodiscard]] Result<query::Vector> split_messages(const CellGroup& group, query::Arena& arena);
+  // Sets the size of the chunk. Returns the number of its values before each row, or nothing if
+  // each row has one. `classes` must have the slots of its column.
+  [[nodiscard]] Result<std::span<const std::uint32_t>> value_starts(ChunkReader& chunk,
+                                                                    const BlockClasses& classes);
+  [[nodiscard]] Result<query::Vector> split_texts(const CellGroup& group, query::Arena& arena);
   [[nodiscard]] Result<Pieces> pieces_of(const CellGroup& group);
   // Sets one of the sizes below, and checks their total.
   [[nodiscard]] Result<void> account(std::size_t& part, std::size_t bytes);
@@ -162,21 +188,21 @@ class BlockValues {
   std::size_t arena_bytes_ = 0;
   std::size_t scratch_bytes_ = 0;
   std::size_t filter_bytes_ = 0;
-  std::size_t field_bytes_ = 0;
+  std::size_t class_bytes_ = 0;
+  std::size_t pair_bytes_ = 0;
   std::size_t granted_bytes_ = 0;
   query::Arena arena_;
   query::Arena scratch_;
-  std::map<std::string, Field, std::less<>> fields_;
+  std::map<std::pair<SlotFilter::Purpose, std::string>, KnownClasses> classes_;
+  // piece_with_field(), by name, by column, by whether a PairSelector is used, and by code.
+  std::map<std::tuple<std::string, std::uint16_t, bool>, std::vector<std::optional<FieldPiece>>>
+      pairs_;
   // Without the bytes of the open block.
   SearchStats stats_;
 
   std::uint32_t block_number_ = 0;
   std::unique_ptr<BlockReader> block_;
   std::vector<std::optional<Level>> levels_;
-  // From index 1, shape after shape. The other two point into it, by shape and by chunk.
-  std::vector<SlotUse> slot_uses_;
-  std::vector<std::size_t> first_slots_;
-  std::vector<std::uint32_t> last_uses_;
   // By chunk.
   std::vector<std::optional<std::vector<std::uint32_t>>> value_starts_;
   std::vector<FieldView> record_fields_;

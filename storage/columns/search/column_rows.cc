@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <numeric>
 #include <optional>
-#include <ranges>
 #include <span>
 #include <string_view>
 #include <tuple>
@@ -27,6 +26,7 @@
 #include "storage/columns/search/block_field.h"
 #include "storage/columns/search/block_values.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -70,64 +70,68 @@ bool is_in_layout(const Slot& slot) { return is_field(slot.kind) || is_member(sl
 // The text before a member has its name, and those of the objects that begin there.
 bool has_dotted_name(const Slot& slot) { return is_member(slot.kind) && slot.text.contains('.'); }
 
-RowLayout::Slot layout_slot(const Slot& slot) {
+// RowLayout::Slot::id of a slot with a column is its position among all values of a row, as if
+// every column had this many. That of a split field follows those, by its number in the dictionary.
+constexpr std::size_t kFirstSplitId = kShapeSlotsMax * kColumnsMax;
+
+RowLayout::Slot layout_slot(const Slot& slot, const Dictionary& dictionary) {
   using Kind = RowLayout::Slot::Kind;
+  if (slot.kind == SlotKind::kSplitField) {
+    return {.name = slot.name,
+            .id = kFirstSplitId + static_cast<std::size_t>(&slot - dictionary.slots.data()),
+            .is_object = true};
+  }
+  const std::size_t id = slot.earlier * kColumnsMax + slot.column;
   if (is_field(slot.kind)) {
     return {.kind = slot.kind == SlotKind::kField ? Kind::kField : Kind::kNullField,
-            .name = field_name_of(slot)};
+            .name = field_name_of(slot),
+            .id = id};
   }
-  if (slot.kind == SlotKind::kString) return {.kind = Kind::kString, .name = slot.name};
+  if (slot.kind == SlotKind::kString) return {.kind = Kind::kString, .name = slot.name, .id = id};
   return {.kind = slot.kind == SlotKind::kLiteral ? Kind::kLiteral : Kind::kComposite,
-          .name = slot.name};
+          .name = slot.name,
+          .id = id};
 }
 
-// Returns RowLayout::Slot::id. A column holds several slots of a shape if a name is repeated, or if
-// the file has run out of columns. `earlier` counts those that precede this one.
-std::size_t slot_id(const Slot& slot, std::size_t earlier) {
-  return earlier * kColumnsMax + slot.column;
+// False if origin_of() does not depend on the slot. Most levels are numbers, and most kNanos slots
+// are not an origin.
+bool concerns_origin(const Slot& slot) {
+  const HeaderView header{.key = slot.name, .value = bytes_of(slot.text)};
+  return (slot.kind == SlotKind::kLevel || slot.kind == SlotKind::kNanos) &&
+         !origin_of({.headers = {&header, 1}}).empty();
 }
 
-// Returns origin_of() for the records of a shape.
-std::string_view shape_origin(const Shape& shape) {
+std::string_view origin_among(SlotList slots) {
   std::vector<HeaderView> headers;
-  for (const Slot& slot : shape.slots) {
-    if (slot.kind == SlotKind::kLevel || slot.kind == SlotKind::kNanos)
-      headers.push_back({.key = slot.name, .value = bytes_of(slot.text)});
+  for (const Slot& slot : slots) {
+    if (concerns_origin(slot)) headers.push_back({.key = slot.name, .value = bytes_of(slot.text)});
   }
   return origin_of({.headers = headers});
 }
 
-// True if the shapes of the block differ only in their keys, levels and nanoseconds.
-bool has_one_layout(const BlockReader& block) {
-  const auto slots_of = [&block](std::size_t shape) {
-    return std::views::filter(block.shape(shape).slots, [](const Slot& slot) {
-      return is_field(slot.kind) || is_in_message(slot.kind);
-    });
-  };
-  for (std::size_t shape = 1; shape < block.header().shapes.size(); ++shape) {
-    if (!std::ranges::equal(slots_of(0), slots_of(shape)) ||
-        shape_origin(block.shape(0)) != shape_origin(block.shape(shape)))
-      return false;
-  }
-  return !block.header().shapes.empty();
-}
-
-// Numbers the distinct layouts of some shapes.
+// Numbers the distinct layouts of some classes of shapes.
 class LayoutTable {
  public:
   // The arguments must outlive this object, and `arena` also its layouts.
-  LayoutTable(query::Arena& arena, query::RowBlock::NameFilter is_wanted)
-      : arena_(arena), is_wanted_(is_wanted) {}
+  LayoutTable(const Dictionary& dictionary, query::Arena& arena,
+              query::RowBlock::SlotPredicate is_wanted)
+      : dictionary_(dictionary), arena_(arena), is_wanted_(is_wanted) {}
 
-  // Returns the position in layouts(). Call it at most once for each shape.
-  Result<std::uint32_t> add(const Shape& shape, RowLayout::Message message) {
-    TRY(query::check_work(shape.slots.size() * sizeof(Slot)));
-    list_slots(shape);
+  // Returns the position in layouts().
+  Result<std::uint32_t> add(SlotList stored, RowLayout::Message message) {
+    TRY(query::check_work(stored.size() * sizeof(Slot)));
+    slots_.clear();
+    for (const Slot& slot : stored) {
+      if (!is_in_layout(slot)) continue;
+      const auto [known, is_new] = wanted_.try_emplace(&slot);
+      if (is_new) known->second = is_wanted_(layout_slot(slot, dictionary_));
+      if (known->second) slots_.push_back(layout_slot(slot, dictionary_));
+    }
     RowLayout layout{.rows = {},
                      .slots = slots_,
                      .message = message,
-                     .has_dotted_names = std::ranges::any_of(shape.slots, has_dotted_name),
-                     .origin = shape_origin(shape)};
+                     .has_dotted_names = std::ranges::any_of(stored, has_dotted_name),
+                     .origin = origin_among(stored)};
     if (const auto known = numbers_.find(layout); known != numbers_.end()) return known->second;
     TRY(arena_.reserve(4 * sizeof layout));
     TRY_ASSIGN(slots, query::copy_to(arena_, slots_));
@@ -158,34 +162,14 @@ class LayoutTable {
              std::ranges::equal(left.slots, right.slots);
     }
   };
-  struct ColumnUse {
-    // The name of the column's latest slot, and the filter's answer for it.
-    std::optional<std::string_view> name = std::nullopt;
-    bool is_wanted = false;
-    // The shape of that slot, and how many of its slots the column had before.
-    const Shape* shape = nullptr;
-    std::size_t earlier = 0;
-  };
 
-  void list_slots(const Shape& shape) {
-    slots_.clear();
-    for (const Slot& stored : shape.slots) {
-      if (!is_in_layout(stored)) continue;
-      RowLayout::Slot slot = layout_slot(stored);
-      ColumnUse& use = columns_[stored.column];
-      use.earlier = std::exchange(use.shape, &shape) == &shape ? use.earlier + 1 : 0;
-      if (std::exchange(use.name, slot.name) != slot.name) use.is_wanted = is_wanted_(slot.name);
-      slot.id = slot_id(stored, use.earlier);
-      if (use.is_wanted) slots_.push_back(slot);
-    }
-  }
-
+  const Dictionary& dictionary_;
   query::Arena& arena_;
-  const query::RowBlock::NameFilter is_wanted_;
-  boost::unordered_flat_map<std::uint16_t, ColumnUse> columns_;
+  const query::RowBlock::SlotPredicate is_wanted_;
+  boost::unordered_flat_map<const Slot*, bool> wanted_;
   boost::unordered_flat_map<RowLayout, std::uint32_t, Identity, Identity> numbers_;
   std::vector<RowLayout> layouts_;
-  // A buffer for one shape.
+  // A buffer for one class.
   std::vector<RowLayout::Slot> slots_;
 };
 
@@ -260,26 +244,33 @@ Result<Vector> ColumnRows::pattern_samples(std::string_view field, Selection row
 
 Result<Vector> ColumnRows::messages(Selection rows) { return text(query::kLineName, rows); }
 
+Result<std::span<const std::uint32_t>> ColumnRows::message_sizes(Selection rows) {
+  if (values_.block().header().message_sizes.bytes == 0) return RowBlock::message_sizes(rows);
+  TRY_ASSIGN(all, values_.block().message_sizes());
+  TRY_ASSIGN(sizes, arena().allocate<std::uint32_t>(rows.size()));
+  std::ranges::transform(rows, sizes.begin(), [&](Row row) { return all[row]; });
+  return sizes;
+}
+
 Result<Vector> ColumnRows::message_pairs(std::string_view name, query::PairSelector find,
                                          Selection rows) {
-  const auto add_message = [name](const Shape& shape, std::vector<FieldSource>& out) {
-    out.emplace_back(message_source(shape)).path = name;
+  const auto add_message = [name](SlotList slots, std::vector<FieldSource>& out) {
+    out.emplace_back(message_source(slots)).path = name;
   };
-  TRY_ASSIGN(groups, values_.locate(rows, add_message));
+  TRY_ASSIGN(groups, values_.locate_field(rows, query::kLineName, add_message));
   for (CellGroup& group : groups) group.find_pairs = find;
   return values_.first_values(groups, rows.size(), arena());
 }
 
 Result<NumberVector> ColumnRows::numbers(std::string_view field, Selection rows) {
   if (field == query::kStreamName) return RowBlock::numbers(field, rows);
-  BlockValues::Field& named = values_.field(field);
   bool is_first_enough = true;
-  const auto add_first = [&](const Shape& shape, std::vector<FieldSource>& out) {
-    const std::span<const FieldSource> sources = values_.sources(named, shape);
+  const auto add_first = [&](SlotList slots, std::vector<FieldSource>& out) {
+    const std::vector<FieldSource> sources = sources_of(field, slots);
     if (!sources.empty()) out.push_back(sources.front());
     if (sources.size() > 1 && !always_has_value(sources.front().reading)) is_first_enough = false;
   };
-  TRY_ASSIGN(groups, values_.locate(rows, add_first));
+  TRY_ASSIGN(groups, values_.locate_field(rows, field, add_first));
   if (!is_first_enough) return RowBlock::numbers(field, rows);
   TRY_ASSIGN(kinds, arena().allocate<NumberVector::Kind>(rows.size()));
   TRY_ASSIGN(numbers, arena().allocate<double>(rows.size()));
@@ -309,11 +300,13 @@ Result<std::span<const TimeMs>> ColumnRows::times(Selection rows) {
 }
 
 Result<std::span<const std::uint32_t>> ColumnRows::nanos(Selection rows) {
-  const auto add_nanos = [](const Shape& shape, std::vector<FieldSource>& out) {
-    const auto found = std::ranges::find(shape.slots, SlotKind::kNanos, &Slot::kind);
-    if (found != shape.slots.end()) out.push_back({.slot = &*found});
+  const auto is_nanos = [](const Slot& slot) { return slot.kind == SlotKind::kNanos; };
+  const auto add_nanos = [&](SlotList slots, std::vector<FieldSource>& out) {
+    const auto found = std::ranges::find_if(slots, is_nanos);
+    if (found != slots.end()) out.push_back({.slot = &found->get()});
   };
-  TRY_ASSIGN(groups, values_.locate(rows, add_nanos));
+  TRY_ASSIGN(groups,
+             values_.locate(rows, {.name = kNanosHeader, .is_wanted = is_nanos}, add_nanos));
   TRY_ASSIGN(nanos, arena().allocate<std::uint32_t>(rows.size()));
   for (const CellGroup& group : groups) {
     TRY_ASSIGN(texts, values_.stored(group, arena()));
@@ -386,13 +379,13 @@ Result<ReadRecord> ColumnRows::record(Row row) {
 
 // ---------------------------------------------------------------- layouts
 
-RowLayout::Message ColumnRows::message_of(const Shape& shape) {
-  const Slot& slot = shape.slots.back();
-  if (is_member(slot.kind)) return RowLayout::Message::kSplit;
+RowLayout::Message ColumnRows::message_of(SlotList slots) {
+  if (message_source(slots).is_split()) return RowLayout::Message::kSplit;
+  const Slot& slot = slots.back();
   if (slot.kind == SlotKind::kUnsplitJson) return RowLayout::Message::kUnknown;
   // The writer tries to split only a message that starts with a brace, but parsers skip white
   // space.
-  const ChunkReader& chunk = values_.block().chunk(values_.block().chunk_of(slot));
+  const ChunkReader& chunk = *values_.block().find_chunk(slot.column);
   const auto [indented, is_new] = has_indented_json_.try_emplace(slot.column);
   if (is_new) {
     indented->second = std::ranges::any_of(chunk.column().templates, [](const Template& each) {
@@ -405,49 +398,51 @@ RowLayout::Message ColumnRows::message_of(const Shape& shape) {
                                           : RowLayout::Message::kText;
 }
 
-Result<std::span<const RowLayout>> ColumnRows::partial_layouts(Selection rows,
-                                                               NameFilter is_wanted) {
-  BlockReader& block = values_.block();
-  LayoutTable table(arena(), is_wanted);
+Result<std::span<const RowLayout>> ColumnRows::partial_layouts(Selection rows, std::string_view key,
+                                                               SlotPredicate is_wanted) {
+  if (rows.empty()) return {};
+  const auto is_needed = [&](const Slot& slot) {
+    return is_whole_message(slot.kind) || concerns_origin(slot) ||
+           (is_in_layout(slot) && is_wanted(layout_slot(slot, values_.dictionary())));
+  };
+  TRY_ASSIGN(classes,
+             values_.classify(
+                 {.purpose = SlotFilter::Purpose::kLayout, .name = key, .is_wanted = is_needed}));
+  LayoutTable table(values_.dictionary(), arena(), is_wanted);
   std::vector<RowLayout>& layouts = table.layouts();
+  std::vector<std::uint32_t> layout_numbers;
+  for (const SlotList slots : classes->slots) {
+    TRY_ASSIGN(number, table.add(slots, message_of(slots)));
+    layout_numbers.push_back(number);
+  }
   TRY_ASSIGN(sorted, arena().allocate<Row>(rows.size()));
-  if (!rows.empty() && has_one_layout(block)) {
+  if (layouts.size() == 1) {
     std::ranges::copy(rows, sorted.begin());
-    TRY(table.add(block.shape(0), message_of(block.shape(0))));
     layouts.front().rows = sorted;
     return query::copy_to(arena(), layouts);
   }
-  TRY_ASSIGN(shapes, block.row_shapes());
-  std::vector<std::uint32_t> uses(block.header().shapes.size());
-  for (const Row row : rows) ++uses[shapes[row]];
+  TRY_ASSIGN(shapes, values_.block().row_shapes());
+  const auto layout_of = [&](Row row) { return layout_numbers[classes->by_shape[shapes[row]]]; };
   // A counting sort. These are first the sizes, and then the next position for each layout.
-  std::vector<std::uint32_t> next;
-  std::vector<std::uint32_t> layout_numbers(uses.size());
-  for (std::size_t shape = 0; shape < uses.size(); ++shape) {
-    if (uses[shape] == 0) continue;
-    TRY_ASSIGN(number, table.add(block.shape(shape), message_of(block.shape(shape))));
-    layout_numbers[shape] = number;
-    next.resize(layouts.size());
-    next[number] += uses[shape];
-  }
+  std::vector<std::uint32_t> next(layouts.size());
+  for (const Row row : rows) ++next[layout_of(row)];
   for (std::uint32_t number = 0, position = 0; number < next.size(); ++number) {
     layouts[number].rows = sorted.subspan(position, next[number]);
     next[number] = std::exchange(position, position + next[number]);
   }
-  for (const Row row : rows) sorted[next[layout_numbers[shapes[row]]]++] = row;
+  for (const Row row : rows) sorted[next[layout_of(row)]++] = row;
+  std::erase_if(layouts, [](const RowLayout& layout) { return layout.rows.empty(); });
   return query::copy_to(arena(), layouts);
 }
 
 Result<std::vector<CellGroup>> ColumnRows::locate_slot(std::size_t slot, Selection rows) {
-  const std::size_t column = slot % kColumnsMax;
-  const auto add_slot = [slot, column](const Shape& shape, std::vector<FieldSource>& out) {
-    std::size_t earlier = 0;
-    for (const Slot& each : shape.slots) {
-      if (each.column == column && is_in_layout(each) && slot_id(each, earlier++) == slot)
-        out.push_back({.slot = &each});
-    }
-  };
-  return values_.locate(rows, add_slot);
+  if (slot < kFirstSplitId) {
+    return values_.locate_column(
+        rows, static_cast<std::uint16_t>(slot % kColumnsMax), [slot](const Slot& each) {
+          return each.earlier == slot / kColumnsMax ? std::optional(Reading::kText) : std::nullopt;
+        });
+  }
+  return values_.locate_object(rows, values_.dictionary().slots[slot - kFirstSplitId].name);
 }
 
 Result<std::span<const double>> ColumnRows::slot_numbers(std::size_t slot, Selection rows) {

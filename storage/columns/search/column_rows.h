@@ -16,11 +16,11 @@
 #include "raft/base/types.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_reader.h"
-#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/search/block_filter.h"
 #include "storage/columns/search/block_values.h"
 #include "storage/columns/search/column_search.h"
+#include "storage/columns/search/shape_classes.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
@@ -58,6 +58,7 @@ class ColumnRows final : public query::RowBlock {
   Result<query::NumberVector> numbers(std::string_view field, Selection rows) override;
   Result<query::Vector> pattern_samples(std::string_view field, Selection rows) override;
   Result<query::Vector> messages(Selection rows) override;
+  Result<std::span<const std::uint32_t>> message_sizes(Selection rows) override;
   Result<query::Vector> message_pairs(std::string_view name, query::PairSelector find,
                                       Selection rows) override;
   Result<std::span<const TimeMs>> times(Selection rows) override;
@@ -69,10 +70,10 @@ class ColumnRows final : public query::RowBlock {
   Result<query::Vector> streams(Selection rows) override { return stream_names(rows, arena()); }
   Result<std::span<const query::RowPosition>> positions(Selection rows) override;
   Result<std::span<const query::RowLayout>> layouts(Selection rows) override {
-    return partial_layouts(rows, [](std::string_view /*name*/) { return true; });
+    return partial_layouts(rows, {}, [](const query::RowLayout::Slot& /*slot*/) { return true; });
   }
-  Result<std::span<const query::RowLayout>> partial_layouts(Selection rows,
-                                                            NameFilter is_wanted) override;
+  Result<std::span<const query::RowLayout>> partial_layouts(Selection rows, std::string_view key,
+                                                            SlotPredicate is_wanted) override;
   Result<query::Vector> slot_text(std::size_t slot, Selection rows) override {
     return slot_values(slot, rows, Sampling::kNone);
   }
@@ -102,7 +103,7 @@ class ColumnRows final : public query::RowBlock {
   [[nodiscard]] Result<std::vector<CellGroup>> locate_slot(std::size_t slot, Selection rows);
   [[nodiscard]] Result<query::Vector> slot_values(std::size_t slot, Selection rows,
                                                   Sampling sampling);
-  [[nodiscard]] query::RowLayout::Message message_of(const Shape& shape);
+  [[nodiscard]] query::RowLayout::Message message_of(SlotList slots);
 
   BlockValues values_;
   BlockFilter filter_;

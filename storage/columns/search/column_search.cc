@@ -29,6 +29,7 @@
 #include "storage/columns/search/block_values.h"
 #include "storage/columns/search/column_rows.h"
 #include "storage/columns/search/filter_keys.h"
+#include "storage/columns/search/run_values.h"
 #include "storage/columns/value_splitter.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
@@ -52,60 +53,33 @@ namespace {
 class CountedRecords {
  public:
   // `model` has what the records share.
-  CountedRecords(BlockValues& values, const Dictionary& dictionary, const ReadRecord& model,
-                 query::RecordRows& rows)
-      : values_(values), dictionary_(dictionary), model_(model), rows_(rows) {}
+  CountedRecords(const Dictionary& dictionary, const ReadRecord& model, query::RecordRows& rows)
+      : dictionary_(dictionary), model_(model), rows_(rows) {}
 
   // Both return false if the counts do not suffice.
   Result<bool> add_levels(const RunCounts& counts) {
     ReadRecord record = model_;
-    for (const CodeCount& shape : counts.shapes) {
-      record.level = dictionary_.shapes[shape.code].level();
-      TRY(rows_.borrow(record, shape.count));
+    for (const CodeCount& level : counts.levels) {
+      record.level = level.code == 0 ? std::nullopt : std::optional(static_cast<Level>(level.code));
+      TRY(rows_.borrow(record, level.count));
     }
-    return true;
+    return !counts.levels.empty();
   }
 
-  // The counts of a column are those of the field if every record has its first value there or has
-  // no value, and the column has no other values.
-  Result<bool> add_values(const RunCounts& counts, std::string_view name) {
-    BlockValues::Field& field = values_.field(name);
-    FieldSource source;
-    std::uint64_t records = 0;
-    for (const CodeCount& each : counts.shapes) {
-      const Shape& shape = dictionary_.shapes[each.code];
-      const std::span<const FieldSource> sources = values_.sources(field, shape);
-      if (sources.empty()) {
-        TRY(add_without_value(shape, each.count));
-        continue;
-      }
-      const FieldSource& first = sources.front();
-      if (first.slot == nullptr || !always_has_value(first.reading) ||
-          (source.slot != nullptr &&
-           (source.slot->column != first.slot->column || source.reading != first.reading))) {
-        return false;
-      }
-      // The record that stands for a count cannot have a member as its message.
-      if (query::is_msg(name) && first.reading != Reading::kText) return false;
-      source = first;
-      records += each.count;
-    }
-    if (source.slot == nullptr) return true;
-    const auto column =
-        std::ranges::find(counts.columns, source.slot->column, &ColumnCounts::column);
-    if (column == counts.columns.end()) return false;
-    for (const CodeCount& each : column->values) {
-      TRY(add_value(name, source, each));
-      records -= each.count;
-    }
-    return records == 0;
+  Result<bool> add_values(const RunValues::Found& found, std::string_view name) {
+    // The record that stands for a count cannot have a member as its message.
+    if (query::is_msg(name) && found.source.reading != Reading::kText) return false;
+    for (const CodeCount& shape : found.without_value)
+      TRY(add_without_value(dictionary_.shapes[shape.code], shape.count));
+    for (const CodeCount& value : found.values) TRY(add_value(name, found.source, value));
+    return true;
   }
 
  private:
   // A count reports the names of the other fields of such records.
   Result<void> add_without_value(const Shape& shape, std::uint64_t count) {
     std::vector<FieldView> fields;
-    for (const Slot& slot : shape.slots) {
+    for (const Slot& slot : dictionary_.slots_of(shape)) {
       if (is_field(slot.kind)) fields.push_back({.name = field_name_of(slot), .value = {}});
     }
     ReadRecord record = model_;
@@ -123,23 +97,23 @@ class CountedRecords {
                 return true;
               });
     TRY_ASSIGN(value, std::move(copied));
-    const FieldView field{.name = is_field(slot.kind) ? field_name_of(slot) : name, .value = value};
+    // A label is found by the name that it is derived from.
+    const bool has_label = is_field(slot.kind) || name.starts_with(query::kLabelPrefix);
+    const FieldView field{.name = has_label ? field_name_of(slot) : name, .value = value};
     ReadRecord record = model_;
     record.fields = {&field, 1};
-    if (is_in_message(slot.kind) && !is_member(slot.kind)) record.value = bytes_of(value);
+    if (is_whole_message(slot.kind)) record.value = bytes_of(value);
     return rows_.borrow(record, counted.count);
   }
 
-  BlockValues& values_;
   const Dictionary& dictionary_;
   const ReadRecord& model_;
   query::RecordRows& rows_;
 };
 
 // Returns false if the directory and the precomputed counts lack what is wanted.
-Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
-                               const ScopedRun& part, const query::CountedRows& wanted,
-                               query::RecordRows& rows) {
+Result<bool> make_counted_rows(RunValues& run_values, BlockValues& values, const ScopedRun& part,
+                               const query::CountedRows& wanted, query::RecordRows& rows) {
   const Run& run = *part.run;
   ReadRecord model{.stream = part.stream,
                    .stream_id = run.shard.stream,
@@ -154,19 +128,25 @@ Result<bool> make_counted_rows(const ColumnReader& reader, BlockValues& values,
     return true;
   }
   if (levels_differ && wanted.field) return false;
-  TRY_ASSIGN(dictionary, values.load_dictionary());
-  TRY_ASSIGN(all_counts, reader.counts());
-  const RunCounts& counts = all_counts[static_cast<std::size_t>(&run - reader.head().runs.data())];
+  TRY_ASSIGN(counts, run_values.counts_of(run));
+  const Dictionary& dictionary = values.dictionary();
   const auto is_excepted = [&](const CodeCount& shape) {
-    return !wanted.unless_field.empty() && std::ranges::count(dictionary->shapes[shape.code].slots,
-                                                              wanted.unless_field, &Slot::name) > 0;
+    return std::ranges::count(dictionary.slots_of(dictionary.shapes[shape.code]),
+                              wanted.unless_field, &Slot::name) > 0;
   };
-  if (counts.shapes.empty() || std::ranges::any_of(counts.shapes, is_excepted)) return false;
-  CountedRecords records(values, *dictionary, model, rows);
-  if (!wanted.field) return records.add_levels(counts);
+  if (!wanted.unless_field.empty() &&
+      (counts->shapes.empty()
+           ? std::ranges::count(dictionary.slots, wanted.unless_field, &Slot::name) > 0
+           : std::ranges::any_of(counts->shapes, is_excepted))) {
+    return false;
+  }
+  CountedRecords records(dictionary, model, rows);
+  if (!wanted.field) return records.add_levels(*counts);
+  TRY_ASSIGN(found, run_values.find(run, *wanted.field));
+  if (!found) return false;
   // The rows borrow the name, and outlive `wanted`.
   TRY_ASSIGN(name, rows.arena().copy(*wanted.field));
-  return records.add_values(counts, name);
+  return records.add_values(*found, name);
 }
 
 }  // namespace
@@ -202,7 +182,8 @@ bool ColumnSearch::count(const ScopedRun& part, const query::Sink& sink, query::
   if (extent_of(*part.run, part.scope) != MatchExtent::kAll) return false;
   const auto wanted = sink.counted_rows(part.run->earliest, part.run->latest);
   if (!wanted) return false;
-  const Result<bool> made = make_counted_rows(*reader_, rows_->values(), part, *wanted, rows);
+  const Result<bool> made =
+      make_counted_rows(rows_->block_filter().run_values(), rows_->values(), part, *wanted, rows);
   // The precomputed counts are derived data, so the block stands in if they cannot be read.
   if (!made && (made.error().code() == Errc::kCorrupt || made.error().code() == Errc::kIo))
     skipped_counts_ = true;

@@ -40,6 +40,8 @@ using query::Span;
 // The minimum length of a key with a digit, and of one without.
 constexpr std::size_t kKeyBytesMin = 5;
 constexpr std::size_t kLettersMin = 3;
+// The minimum length of an ID: that of the last group of a UUID.
+constexpr std::size_t kIdBytesMin = 12;
 // Only this much of a key is hashed.
 constexpr std::size_t kKeyBytesMax = 64;
 // Each key costs a search one read for every segment.
@@ -56,6 +58,23 @@ std::size_t leading_digits(std::string_view text) {
 bool is_long_enough(std::string_view key) {
   return key.size() >= kKeyBytesMin ||
          (key.size() >= kLettersMin && std::ranges::none_of(key, is_digit));
+}
+
+std::size_t longest_hex_run(std::string_view word) {
+  std::size_t longest = 0;
+  std::size_t run = 0;
+  for (const char c : word) {
+    // Digits have this bit already.
+    run = is_hex_digit(static_cast<char>(c | 0x20)) ? run + 1 : 0;
+    longest = std::max(longest, run);
+  }
+  return longest;
+}
+
+// A word with a digit can only be part of words that add_text_keys() measures.
+bool is_id(std::string_view word) {
+  return word.size() >= kIdBytesMin && longest_hex_run(word) == word.size() &&
+         std::ranges::any_of(word, is_digit);
 }
 
 std::uint64_t hash_of_key(std::string_view key) {
@@ -140,6 +159,10 @@ bool add_text_keys(std::string_view text, RecordKeys& keys) {
   const auto add = [&](Span span) {
     const std::string_view key = text_in(text, span);
     if (!is_long_enough(key)) return;
+    if (key.size() >= kIdBytesMin && key.size() > keys.id_bytes_max &&
+        longest_hex_run(key) >= kIdBytesMin) {
+      keys.id_bytes_max = static_cast<std::uint32_t>(key.size());
+    }
     const std::uint32_t omitted =
         ends_with_seconds(text.substr(0, span.begin)) ? fraction_class_of(key) : 0;
     keys.omitted |= omitted;
@@ -169,20 +192,27 @@ void add_record_keys(const RecordView& record, RecordKeys& keys) {
   });
 }
 
+struct RequiredKey {
+  std::string_view text;
+  // If true, it is required only in blocks that have no longer ID.
+  bool may_be_part = false;
+};
+
 // Returns keys that every matching record has, unless they were omitted.
-std::vector<std::string_view> required_keys(const std::vector<query::Fragment>& fragments) {
-  std::vector<std::string_view> keys;
+std::vector<RequiredKey> required_keys(const std::vector<query::Fragment>& fragments) {
+  std::vector<RequiredKey> keys;
   for (const query::Fragment& fragment : fragments) {
     const auto add = [&](Span span) {
       const std::string_view key = text_in(fragment.text, span);
-      if (is_long_enough(key) && !has_open_start(fragment, span) && !has_open_end(fragment, span)) {
-        keys.push_back(key);
-      }
+      const bool is_open = has_open_start(fragment, span) || has_open_end(fragment, span);
+      if (is_open ? is_id(key) : is_long_enough(key))
+        keys.push_back({.text = key, .may_be_part = is_open});
     };
     each_candidate(fragment.text, add, add);
   }
   // Longer keys are rarer.
-  std::ranges::sort(keys, std::ranges::greater(), &std::string_view::size);
+  std::ranges::sort(keys, std::ranges::greater(),
+                    [](const RequiredKey& key) { return key.text.size(); });
   keys.resize(std::min(keys.size(), kConditionKeysMax));
   return keys;
 }
@@ -233,7 +263,7 @@ bool KeyFilter::may_match(const query::Node& leaf, std::uint32_t block) {
 std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fragments) {
   const Head& head = reader_.head();
   std::vector<bool> blocks(head.blocks.size(), true);
-  for (const std::string_view key : required_keys(fragments)) {
+  for (const auto& [key, may_be_part] : required_keys(fragments)) {
     const std::uint64_t hash = hash_of_key(key);
     // A filter without pages has no keys.
     const auto page = reader_.body().read(
@@ -242,6 +272,7 @@ std::vector<bool> KeyFilter::blocks_with(const std::vector<query::Fragment>& fra
     for (std::uint32_t block = 0; page && block < blocks.size(); ++block) {
       const BlockInfo& info = head.blocks[block];
       if (!info.has_keys || (info.omitted_keys & fraction_class_of(key)) != 0) continue;
+      if (may_be_part && (!info.id_bytes_max || *info.id_bytes_max > key.size())) continue;
       if (page->empty() || !filter_may_contain(*page, hash, block)) blocks[block] = false;
     }
   }

@@ -7,6 +7,11 @@
 // seconds in timestamps are left out, because they would double the filter; a block notes their
 // lengths instead.
 //
+// A substring such as LogQL's |= "4bf92f3577b34da6" may be part of a longer word, which has another
+// key. A block therefore notes the length of its longest word that contains an ID, meaning at least
+// 12 hexadecimal digits in a row. A query's ID of that length can only be a whole word there.
+// It must have a decimal digit, because words of letters are not measured.
+//
 // Keys are derived from the text of records, and do not depend on how it was split. block_keys.cc
 // relies on which characters can join the words of a key.
 

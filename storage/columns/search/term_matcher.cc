@@ -5,6 +5,7 @@
 #include <string.h>  // NOLINT(modernize-deprecated-headers): memmem is not in <cstring>.
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -20,6 +21,7 @@
 #include "storage/columns/variable_list.h"
 #include "storage/parse/line_format.h"
 #include "storage/query/condition.h"
+#include "storage/query/loki_field_names.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/phrase.h"
 #include "storage/query/unicode.h"
@@ -47,13 +49,39 @@ bool has_mark_after_ascii(std::string_view text) {
   return false;
 }
 
-// True if a form in which a query compares the text may have a term that the text lacks. An escape
-// other than \u only splits words, unless it takes the first letter of a variable.
+bool may_change_words(std::string_view text) {
+  return text.contains('\x1b') || query::may_hide_literals(text) || has_mark_after_ascii(text);
+}
+
+// `text` begins with \u. False if it is no escape, or if its character only separates the ASCII
+// words around it, as \u0026 and \u00fc do.
+bool escape_may_hide_terms(std::string_view text) {
+  constexpr std::size_t kEscapeBytes = 6;
+  std::uint16_t unit = 0;
+  if (text.size() < kEscapeBytes ||
+      std::from_chars(&text[2], text.data() + kEscapeBytes, unit, 16).ptr !=
+          text.data() + kEscapeBytes)
+    return false;
+  if (unit < 0x80)
+    return query::is_word_character(static_cast<char>(unit)) || unit == '\\' || unit == '\x1b';
+  // The two halves of a surrogate pair are in different variables, so the first one decides. Most
+  // emoji begin with this one, and none of its characters is normalized.
+  if (unit >= 0xD800 && unit <= 0xDFFF) return unit < 0xDC00 && unit != 0xD83D;
+  std::string character;
+  query::append_character(unit, character);
+  return may_change_words(character);
+}
+
+// True if a form in which a query compares the text may have an ASCII term that the text lacks. An
+// escape other than \u only splits words, unless it takes the first letter of a variable.
 bool may_hide_terms(std::string_view text) {
   for (std::size_t at = text.find('\\'); at != kNotFound; at = text.find('\\', at + 1)) {
-    if (at + 1 < text.size() && (text[at + 1] == 'u' || is_placeholder(text[at + 1]))) return true;
+    const char next = at + 1 < text.size() ? text[at + 1] : '\0';
+    if (next == 'u' ? escape_may_hide_terms(text.substr(at))
+                    : is_placeholder(next) && next != static_cast<char>(VariableKind::kWord))
+      return true;
   }
-  return text.contains('\x1b') || query::may_hide_literals(text) || has_mark_after_ascii(text);
+  return may_change_words(text);
 }
 
 bool is_ascii_separator(char c) { return is_ascii_byte(c) && !query::is_word_character(c); }
@@ -80,6 +108,20 @@ JoinedEntries joined_entries(const VariableList& list) {
 
 }  // namespace
 
+std::vector<bool> escaped_lists(const Column& column) {
+  std::vector<bool> lists;
+  for (const Template& each : column.templates) {
+    for (const auto [position, list] : each.variables) {
+      if (position == 0 || each.text[position - 1] != '\\' ||
+          column.lists[list] != VariableKind::kWord)
+        continue;
+      lists.resize(column.lists.size());
+      lists[list] = true;
+    }
+  }
+  return lists;
+}
+
 // ---------------------------------------------------------------- the terms of a condition
 
 TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
@@ -88,6 +130,9 @@ TermMatcher::TermMatcher(const query::Node& leaf) : leaf_(leaf) {
     name_ = add_terms({{.text = leaf.name}});
     markers_ = storage::format_markers(leaf.name);
   }
+  // Other names may refer to decoded strings, in which the text can occur anywhere.
+  if (leaf.name == query::kLineName) member_ = ascii_lowercase(leaf.condition.json_member());
+  if (!member_.empty()) member_ += '"';
   if (leaf.written) written_ = add_terms(leaf.written->fragments());
   if (const re2::RE2* const regex = leaf.condition.regex()) add_regex_terms(*regex);
   for (std::uint8_t kind = 1; kind <= static_cast<std::uint8_t>(kVariableKindLast); ++kind) {
@@ -120,11 +165,33 @@ TermSet TermMatcher::add_terms(const std::vector<query::Fragment>& fragments) {
                            .open_end = has_open_end(fragment, word)});
       } else if (!is_ascii_byte(text[begin]) && fragment.form) {
         while (at < text.size() && !is_ascii_byte(text[at])) ++at;
-        added |=
+        const TermSet term =
             add_term({.text = std::string(text.substr(begin, at - begin)), .form = fragment.form});
+        non_ascii_ |= term;
+        added |= term;
       }
     }
+    added |= add_names(fragment);
   }
+  return added;
+}
+
+// The words db and ms occur in many JSON lines that lack the member db_ms.
+TermSet TermMatcher::add_names(const query::Fragment& fragment) {
+  // The last group of a UUID need not have a digit.
+  constexpr std::ptrdiff_t kUuidGroupBytes = 12;
+  const std::string_view text = fragment.text;
+  TermSet added = 0;
+  for (query::Span run; run.begin < text.size(); run.begin = run.end + 1) {
+    for (run.end = run.begin; run.end < text.size() && query::is_word_character(text[run.end]);)
+      ++run.end;
+    std::string name = ascii_lowercase(text.substr(run.begin, run.end - run.begin));
+    if (name.contains('_') && std::ranges::none_of(name, is_digit) &&
+        std::ranges::find_if_not(name, is_hex_digit) - name.begin() < kUuidGroupBytes &&
+        !has_open_start(fragment, run) && !has_open_end(fragment, run))
+      added |= add_term({.text = std::move(name)});
+  }
+  names_ |= added;
   return added;
 }
 
@@ -185,7 +252,7 @@ TermSet TermMatcher::terms_in_text(std::string_view text) const {
   const bool has_escapes = text.contains('\\');
   const bool is_ascii = query::is_ascii(text);
   std::string buffer;
-  TermSet found = 0;
+  TermSet found = has_escapes && text.contains("\\u") ? non_ascii_ : 0;
   for (std::size_t i = 0; i < terms_.size(); ++i) {
     const Term& term = terms_[i];
     bool has_term = false;
@@ -231,19 +298,24 @@ TermSet TermMatcher::terms_in(const Template& fixed) {
   return holds ? found | kConditionHolds : found;
 }
 
-TermSet TermMatcher::terms_in(const Shape& shape) {
-  std::string skeleton;
-  for (const Slot& slot : shape.slots) {
-    if (is_member(slot.kind)) skeleton += slot.text;
-  }
-  skeleton += shape.suffix;
-  const TermSet found = terms_in_text(skeleton);
-  if (!leaf_.condition.is_substring_search() || !may_hold(found) || may_hide_terms(skeleton)) {
+bool TermMatcher::concerns(const Slot& member) const {
+  // An array may contain objects.
+  return member_.empty() || member.kind == SlotKind::kComposite || !query::is_ascii(member.text) ||
+         ascii_lowercase(member.text).contains(member_);
+}
+
+TermSet TermMatcher::terms_in(const Slot& member) {
+  // A record with this member has the field, so its text is not searched for the written pair.
+  if (member.name == leaf_.name && !query::is_msg(leaf_.name) && !query::is_loki_name(leaf_.name))
+    return 0;
+  const std::string_view text = member.text;
+  const TermSet found = terms_in_text(text);
+  if (!leaf_.condition.is_substring_search() || !may_hold(found) || may_hide_terms(text)) {
     return found;
   }
-  // Every other piece between quotes is a name, or the place of a string value.
-  bool is_quoted = false;
-  for (const auto piece : std::views::split(skeleton, '"')) {
+  // Every other piece between quotes is a name. A quote at the start ends the previous value.
+  bool is_quoted = text.starts_with('"');
+  for (const auto piece : std::views::split(text, '"')) {
     if (is_quoted && !piece.empty() && leaf_.condition.holds(std::string_view(piece))) {
       return found | kConditionHolds;
     }
@@ -256,7 +328,7 @@ TermSet TermMatcher::terms_in(const Shape& shape) {
 
 bool TermMatcher::may_be_in(VariableKind kind, const Term& term) {
   if (kind == VariableKind::kVerbatim) return true;
-  if (term.form) return false;
+  if (term.form || term.text.contains('_')) return false;
   const auto letters = static_cast<std::size_t>(std::ranges::count_if(term.text, is_letter));
   const bool is_hex = std::ranges::all_of(term.text, is_hex_digit);
   const bool is_whole = !term.open_start && !term.open_end;
@@ -286,19 +358,22 @@ TermSet TermMatcher::possible_in(const VariableList& list) const {
   return possible;
 }
 
-std::vector<TermSet> TermMatcher::terms_in(const VariableList& list) const {
+std::vector<TermSet> TermMatcher::terms_in(const VariableList& list, bool is_escaped) const {
   std::vector<TermSet> sets;
   const auto add = [&](std::size_t entry, TermSet found) {
     sets.resize(list.entry_count());
     sets[entry] |= found;
   };
   const TermSet possible = possible_in(list);
-  if (possible == 0) return sets;
+  if (possible == 0 && !is_escaped) return sets;
   auto [text, starts] = joined_entries(list);
-  if (list.kind() == VariableKind::kVerbatim) {
+  if (list.kind() == VariableKind::kVerbatim || is_escaped) {
     for (std::size_t i = 0; i < list.entry_count(); ++i) {
       const auto entry = std::string_view(text).substr(starts[i], starts[i + 1] - starts[i] - 1);
-      if (const TermSet found = terms_in_value(entry); found != 0) add(i, found);
+      // In \u0026user_id, the variable has the beginning of a name.
+      const TermSet found =
+          is_escaped ? terms_in_text('\\' + std::string(entry)) | names_ : terms_in_value(entry);
+      if (found != 0) add(i, found);
     }
     return sets;
   }

@@ -133,7 +133,13 @@ Result<void> CountSink::note_other_fields(RowBlock& block, Selection rows, const
   for (std::size_t i = 0, found = 0; found < count; ++i) {
     if (values.codes[i] == Vector::kAbsent) absent[found++] = rows[i];
   }
-  TRY_ASSIGN(layouts, block.layouts(absent));
+  const auto is_new_field = [this](const RowLayout::Slot& slot) {
+    return slot.kind <= RowLayout::Slot::Kind::kNullField && !other_fields().contains(slot.name);
+  };
+  StateWriter key;
+  key.text("other fields");
+  for (const std::string& name : other_fields()) key.text(name);
+  TRY_ASSIGN(layouts, block.partial_layouts(absent, key.result(), is_new_field));
   for (const RowLayout& layout : layouts) TRY(note_names(block, layout));
   return {};
 }

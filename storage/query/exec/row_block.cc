@@ -108,12 +108,22 @@ Result<NumberVector> RowBlock::numbers(std::string_view field, Selection rows) {
   return numbers_in_entries(arena(), texts, number_in);
 }
 
+Result<std::span<const std::uint32_t>> RowBlock::message_sizes(Selection rows) {
+  TRY_ASSIGN(texts, messages(rows));
+  TRY_ASSIGN(sizes, arena().allocate<std::uint32_t>(rows.size()));
+  std::ranges::transform(texts.codes, sizes.begin(), [&](std::uint32_t code) {
+    return static_cast<std::uint32_t>(texts.entries[code].size());
+  });
+  return sizes;
+}
+
 Result<Vector> RowBlock::cells(std::string_view name, Selection rows) {
   using Slot = RowLayout::Slot;
   VectorUnion all(rows);
   // A stored field of this name is called level_.
   if (name == kLevelName) return all.finish(arena());
-  TRY_ASSIGN(groups, layouts(rows));
+  const auto is_cell = [name](const Slot& slot) { return slot.name == name; };
+  TRY_ASSIGN(groups, partial_layouts(rows, "cells " + std::string(name), is_cell));
   for (const RowLayout& layout : groups) {
     if (!layout.is_known) {
       return values_in_records(rows, [&](const ReadRecord& row) {

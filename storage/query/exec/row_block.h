@@ -55,6 +55,8 @@ struct RowLayout {
     std::string_view name;
     // Identifies the slot for RowBlock::slot_text(), among those of its rows.
     std::size_t id = 0;
+    // If true, the slot is a field that has a JSON object in every row. Its text may be costly.
+    bool is_object = false;
 
     friend bool operator==(const Slot&, const Slot&) = default;
   };
@@ -71,6 +73,7 @@ struct RowLayout {
   // False if `slots` is empty because only RowBlock::record() can tell.
   bool is_known = true;
   // False if no member has a dot in its own name, so that each dot of a path stands for nesting.
+  // In a partial layout, it covers a slot only if all with the same first name are wanted.
   bool has_dotted_names = true;
   // The ReadRecord::origin of all rows.
   std::string_view origin = {};
@@ -112,6 +115,8 @@ class RowBlock {
   [[nodiscard]] virtual Result<Vector> cells(std::string_view name, Selection rows);
   // Returns ReadRecord::value. No row is absent.
   [[nodiscard]] virtual Result<Vector> messages(Selection rows) = 0;
+  // Returns the sizes of those, in bytes.
+  [[nodiscard]] virtual Result<std::span<const std::uint32_t>> message_sizes(Selection rows);
 
   // Returns the event times, and the nanoseconds after them.
   [[nodiscard]] virtual Result<std::span<const TimeMs>> times(Selection rows) = 0;
@@ -128,11 +133,13 @@ class RowBlock {
 
   // Divides the rows by their layout.
   [[nodiscard]] virtual Result<std::span<const RowLayout>> layouts(Selection rows) = 0;
-  // Like layouts(), but may omit the slots whose names `is_wanted` rejects, and join the layouts
-  // that are then equal. Hundreds of kinds of lines often agree in the few names that a query uses.
-  using NameFilter = FunctionRef<bool(std::string_view)>;
+  // Like layouts(), but may omit the slots that `is_wanted` rejects, and join the layouts that are
+  // then equal. Hundreds of kinds of lines often agree in the few names that a query uses. Work is
+  // cached by `key`, which must not be empty, so a search must always pass the same predicate with
+  // it.
+  using SlotPredicate = FunctionRef<bool(const RowLayout::Slot&)>;
   [[nodiscard]] virtual Result<std::span<const RowLayout>> partial_layouts(
-      Selection rows, NameFilter /*is_wanted*/) {
+      Selection rows, std::string_view /*key*/, SlotPredicate /*is_wanted*/) {
     return layouts(rows);
   }
   // Returns the stored text of the slot with this Slot::id. All `rows` must have the same layout.

@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -28,6 +29,7 @@
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/stage_names.h"
+#include "storage/query/exec/state_codec.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/exec/vector_functions.h"
 #include "storage/query/json_normalization.h"
@@ -47,8 +49,9 @@ using LayoutSlot = RowLayout::Slot;
 // What the parser does to all rows with the same source text, or with the same split layout.
 struct Parsed {
   ParserMap::Output output = {};
-  // Not empty if the message is split. The output then has the names of the last slots, and no
-  // values.
+  // If the message is split, the output has the names of the last of these slots, and no values.
+  // They are only the WantedMembers.
+  bool is_split = false;
   std::span<const LayoutSlot> slots = {};
   // The source text, if that is the message. It may be absent if the output is empty.
   RowText old_message = std::nullopt;
@@ -64,7 +67,6 @@ struct Parsed {
     return found == output.fields.end() ? nullptr : &*found;
   }
 
-  [[nodiscard]] bool is_split() const { return !slots.empty(); }
   [[nodiscard]] const LayoutSlot& slot_of(const FieldView* member) const {
     return slots[slots.size() - output.fields.size() +
                  static_cast<std::size_t>(member - output.fields.data())];
@@ -118,8 +120,14 @@ class ParsedRows final : public MappedRows {
         parser_(parser),
         codes_(std::size_t{rows.back()} + 1, kPending) {}
 
-  // Ensures that the rows have a Parsed.
-  Result<void> prepare(Selection rows) {
+  // Ensures that the rows have a Parsed that knows about the name, or about all names.
+  Result<void> prepare(std::optional<std::string_view> name, Selection rows) {
+    WantedMembers& wanted = parser_.wanted_members();
+    if (uses_layouts_ && (name ? wanted.add(*name) : wanted.add_all())) {
+      RowSet all(codes_.size());
+      std::iota(all.begin(), all.end(), Row{0});
+      TRY(use_layouts(select(all, std::mem_fn(&Parsed::is_split))));
+    }
     const auto is_pending = [this](const Parsed& parsed) { return &parsed == &parsed_[kPending]; };
     if (uses_layouts_) TRY(use_layouts(select(rows, is_pending)));
     return parse(select(rows, is_pending));
@@ -128,7 +136,7 @@ class ParsedRows final : public MappedRows {
   // The result may include a field `msg` or `level` that the parser has replaced by the attribute.
   Result<Vector> cells(std::string_view name, Selection rows) override {
     if (!parser_.affects(name)) return input().cells(name, rows);
-    TRY(prepare(rows));
+    TRY(prepare(name, rows));
     TRY_ASSIGN(all, outputs(rows, [name](const Parsed& parsed) { return parsed.field(name); }));
     TRY(all.add(all.absent(), [&](Selection part) { return input().cells(name, part); }));
     return all.finish(arena());
@@ -137,7 +145,7 @@ class ParsedRows final : public MappedRows {
   Result<Vector> pattern_samples(std::string_view field, Selection rows) override {
     if (!names_message(field) || !parser_.affects(field))
       return MappedRows::pattern_samples(field, rows);
-    TRY(prepare(rows));
+    TRY(prepare(field, rows));
     TRY_ASSIGN(all, new_messages(field, rows, &RowBlock::slot_samples));
     TRY(all.add(all.absent(),
                 [&](Selection part) { return input().pattern_samples(field, part); }));
@@ -147,7 +155,7 @@ class ParsedRows final : public MappedRows {
   Result<std::span<const std::optional<Level>>> levels(Selection rows) override {
     TRY_ASSIGN(before, input().levels(rows));
     if (!parser_.affects(kLevelName)) return before;
-    TRY(prepare(rows));
+    TRY(prepare(kLevelName, rows));
     const auto last_level = [](const Parsed& parsed) {
       const FieldView* last = nullptr;
       for (const FieldView& field : parsed.output.fields) {
@@ -174,16 +182,18 @@ class ParsedRows final : public MappedRows {
 
   Result<void> use_layouts(Selection rows) {
     if (rows.empty()) return {};
-    TRY_ASSIGN(groups, input().layouts(rows));
+    const WantedMembers& wanted = parser_.wanted_members();
+    const auto is_wanted = [&wanted](const LayoutSlot& slot) { return wanted.has(slot.name); };
+    TRY_ASSIGN(groups, input().partial_layouts(rows, wanted.key(), is_wanted));
     for (const RowLayout& layout : groups) {
+      if (layout.message != RowLayout::Message::kSplit) continue;
       std::vector<FieldView> members;
       for (const LayoutSlot& slot : layout.slots) {
         if (slot.kind > LayoutSlot::Kind::kNullField) members.push_back({.name = slot.name});
       }
-      if (members.empty()) continue;
       TRY_ASSIGN(fields, copy_to(arena(), members));
       for (const Row row : layout.rows) codes_[row] = static_cast<std::uint32_t>(parsed_.size());
-      parsed_.push_back({.output = {.fields = fields}, .slots = layout.slots});
+      parsed_.push_back({.output = {.fields = fields}, .is_split = true, .slots = layout.slots});
       parser_.note_match();
     }
     return {};
@@ -232,7 +242,7 @@ class ParsedRows final : public MappedRows {
     std::map<const Parsed*, RowSet> groups;
     if (!uses_layouts_) return groups;
     for (const Row row : rows) {
-      if (const Parsed& parsed = parsed_[codes_[row]]; parsed.is_split())
+      if (const Parsed& parsed = parsed_[codes_[row]]; parsed.is_split)
         groups[&parsed].push_back(row);
     }
     return groups;
@@ -246,7 +256,7 @@ class ParsedRows final : public MappedRows {
     std::vector<std::uint32_t> entry_of(parsed_.size());
     std::vector<std::string_view> entries(1);
     const RowSet found = select(rows, [&](const Parsed& parsed) {
-      const FieldView* const field = parsed.is_split() ? nullptr : pick(parsed);
+      const FieldView* const field = parsed.is_split ? nullptr : pick(parsed);
       if (field == nullptr) return false;
       entry_of[static_cast<std::size_t>(&parsed - parsed_.data())] =
           static_cast<std::uint32_t>(entries.size());
@@ -290,7 +300,7 @@ class ParsedRows final : public MappedRows {
 
   Result<RowSet> changed(std::string_view name, Selection rows) override {
     if (!parser_.affects(name)) return {};
-    TRY(prepare(rows));
+    TRY(prepare(name, rows));
     return select(rows, [name](const Parsed& parsed) { return parsed.changes(name); });
   }
 
@@ -371,7 +381,7 @@ class ParsedRows final : public MappedRows {
       // Without the field, the condition looks for name=value in every text of the record.
       const RecordMap::Probes& probes = parser_.probes_of(node);
       const RowSet touched = select(same, [this](const Parsed& parsed) {
-        return &parsed == &parsed_[kPending] || !parsed.output.fields.empty();
+        return &parsed == &parsed_[kPending] || parsed.is_split || !parsed.output.fields.empty();
       });
       RowSet having;
       TRY(find_in_input(probes.has_field, touched, having));
@@ -446,7 +456,7 @@ class ParsedRows final : public MappedRows {
   // Adds at least the rows in which a text search matches, before or after the parser.
   Result<void> find_text_candidates(const Node& node, Selection rows, RowSet& found) {
     if (rows.empty()) return {};
-    TRY(prepare(rows));
+    TRY(prepare(std::nullopt, rows));
     RowSet opaque;
     if (node.condition.matches_escaped_text()) {
       // A search decodes only so many levels of escapes, and the parser removes one of them.
@@ -461,7 +471,7 @@ class ParsedRows final : public MappedRows {
     TRY(parse(opaque));
     Arena scratch;
     const auto output_matches = [&](const Parsed& parsed) {
-      if (parsed.is_split() || parsed.output.fields.empty()) return false;
+      if (parsed.is_split || parsed.output.fields.empty()) return false;
       scratch.reset();
       ReadRecord output;
       // After an error the row is a candidate, and rebuilding it reports the error.
@@ -506,6 +516,28 @@ class ParsedRows final : public MappedRows {
 
 }  // namespace
 
+bool WantedMembers::add(std::string_view name) {
+  // Each addition divides the rows again.
+  constexpr std::size_t kNamesMax = 16;
+  if (has_all_ || name == kLineName || std::ranges::count(names_, name) > 0) return false;
+  if (name.starts_with(kLabelPrefix) || names_.size() == kNamesMax) return add_all();
+  names_.emplace_back(name);
+  return true;
+}
+
+bool WantedMembers::has(std::string_view member) const {
+  return has_all_ || std::ranges::any_of(names_, [member](std::string_view name) {
+           return is_inside(name, member) || is_inside(member, name);
+         });
+}
+
+std::string WantedMembers::key() const {
+  StateWriter key;
+  key.text(has_all_ ? "all members" : "members");
+  for (const std::string& name : names_) key.text(name);
+  return std::string(key.result());
+}
+
 Result<std::unique_ptr<RowBlock>> ParserMap::wrap(RowBlock& block, Selection rows) {
   // The shortcuts assume that fields are replaced. `parse` needs none, because it is meant for
   // ingest rules; a search sees the same values without it.
@@ -517,7 +549,7 @@ Result<std::unique_ptr<RowBlock>> ParserMap::wrap(RowBlock& block, Selection row
   }
   auto parsed = std::make_unique<ParsedRows>(block, *this, rows);
   // The report says if the parser has found nothing, even if no later stage asks for its fields.
-  if (total_.matched == 0) TRY(parsed->prepare(rows));
+  if (total_.matched == 0) TRY(parsed->prepare("msg", rows));
   return parsed;
 }
 

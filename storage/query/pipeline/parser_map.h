@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 #include "raft/base/error.h"
@@ -24,6 +25,23 @@
 #include "storage/query/pipeline/stage_spec.h"
 
 namespace lignum::query {
+
+// A growing set of names, and the members of a JSON line that they may refer to. Lines that differ
+// only in other members are handled together (RowBlock::partial_layouts()).
+class WantedMembers {
+ public:
+  // These return true if the set has grown.
+  bool add(std::string_view name);
+  bool add_all() { return !std::exchange(has_all_, true); }
+
+  [[nodiscard]] bool has(std::string_view member) const;
+  // Equal only for equal sets.
+  [[nodiscard]] std::string key() const;
+
+ private:
+  std::vector<std::string> names_ = {"msg", "message"};
+  bool has_all_ = false;
+};
 
 class ParserMap final : public RecordMap {
  public:
@@ -59,6 +77,8 @@ class ParserMap final : public RecordMap {
   void count(Row row, const Output& output);
   // Tells the report that there are fields, although no text was parsed.
   void note_match() { ++pending_.matched; }
+  // Those that later stages have asked for, in any block.
+  [[nodiscard]] WantedMembers& wanted_members() { return wanted_members_; }
 
  private:
   // Limit for the fields that one stage sets in one row. Nested JSON repeats its names in every
@@ -91,6 +111,7 @@ class ParserMap final : public RecordMap {
   Node required_;
   // The number of rows that candidates() may still examine without ruling one out.
   std::size_t credit_ = 0;
+  WantedMembers wanted_members_;
   Tally total_;
   // These describe the rows since apply().
   Tally pending_;

@@ -283,6 +283,17 @@ TEST_F(SearchTest, StatsAreSummedForEachNode) {
   }
 }
 
+TEST_F(SearchTest, StatsSayWhyRowsLeftTheFastPath) {
+  add("a");
+  client_.search_work = {{.node = NodeId(1), .rows_scanned = 1200, .rows_rebuilt = 7},
+                         {.node = NodeId(2), .rows_scanned = 5, .scan_reason = "it was slow"}};
+  const std::string said = hint({"count", "app", "--stats"});
+  EXPECT_THAT(said, HasSubstr("node 1: 1,200 of these rows were scanned one by one, because they "
+                              "are not in columns yet\nnode 1: 7 of these rows were rebuilt"));
+  EXPECT_THAT(said,
+              HasSubstr("node 2: 5 of these rows were scanned one by one, because it was slow"));
+}
+
 TEST_F(SearchTest, ShowsContextAroundMatches) {
   for (const std::string_view value : {"1", "2", "x3", "4", "5", "6", "7", "x8", "x9", "10"}) {
     add(value);

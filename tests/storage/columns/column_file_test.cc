@@ -23,6 +23,7 @@
 #include "raft/entry.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_cache.h"
+#include "storage/columns/column_copy.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
 #include "storage/columns/file_head.h"
@@ -107,6 +108,28 @@ std::vector<TestRecord> numbered_records(std::size_t count) {
 ColumnWriterOptions with_keys_of_records(ColumnWriterOptions options) {
   options.extractor.extract_piece = nullptr;
   return options;
+}
+
+TEST(ColumnFile, CopyKeepsItsVersionAndItsRecords) {
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0),
+                      std::vector<TestRecord>{{.value = R"({"c":2})",
+                                               .headers = {{.key = "a", .value = R"({"b":1})"}}}});
+  const PlainSegment segment = builder.seal();
+  for (const FileVersion version : {FileVersion::k1, FileVersion::k2}) {
+    ColumnWriterOptions options = default_options();
+    options.version = version;
+    fixture::OutputFile out;
+    ASSERT_TRUE(copy_column_file(*round_trip(segment, options),
+                                 {.group = GroupId(1),
+                                  .incarnation = SegmentBuilder::kGroup,
+                                  .segment = SegmentBuilder::kSegment,
+                                  .node = SegmentBuilder::kNode},
+                                 options.key, out));
+    const auto copy = must(open_bytes(out.bytes));
+    EXPECT_EQ(copy->header().version, version);
+    EXPECT_EQ(contents_of(ColumnFile(copy)), text_of(segment.bytes.bytes()));
+  }
 }
 
 TEST(BlockKeys, EqualTheKeysOfAllRandomRecords) {
@@ -543,7 +566,7 @@ TEST_F(CorruptColumnFile, ReadErrorInABlockIsNotTurnedIntoZeros) {
 }
 
 TEST_F(CorruptColumnFile, OtherVersionIsRecognizedAndRefused) {
-  header_.version = kColumnFileVersion + 1;
+  header_.version = FileVersion{3};
   std::ranges::copy(encode_file_header(header_), stored_.begin());
   EXPECT_TRUE(must(is_column_file(MemoryFile(Payload::copy_of(stored_)))));
   EXPECT_FALSE(must(is_column_file(MemoryFile(segment_.bytes))));

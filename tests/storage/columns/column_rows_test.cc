@@ -121,6 +121,7 @@ TEST(ColumnRows, AttributesAgreeWithTheRecordsInAnyOrder) {
   each_random_selection([](const SelectedRows& selected, RandomRecords& /*records*/) {
     const auto& [block, rows, records] = selected;
     const query::Vector messages = must(block.messages(rows));
+    const auto sizes = must(block.message_sizes(rows));
     const query::Vector streams = must(block.streams(rows));
     const auto times = must(block.times(rows));
     const auto nanos = must(block.nanos(rows));
@@ -138,6 +139,7 @@ TEST(ColumnRows, AttributesAgreeWithTheRecordsInAnyOrder) {
       ASSERT_EQ(std::tuple(messages[i], streams[i], times[i], nanos[i], levels[i]),
                 std::tuple(text_of(plain.value), plain.stream, plain.event_time,
                            plain.event_nanos.value_or(0), plain.level));
+      ASSERT_EQ(sizes[i], plain.value.size());
       ASSERT_EQ(place(positions[i]), place(plain));
       ASSERT_EQ(whole(must(block.record(rows[i]))), whole(plain));
     }
@@ -208,7 +210,8 @@ TEST(ColumnRows, PartialLayoutsHaveExactlyTheWantedSlots) {
   std::size_t joined = 0;
   each_random_selection([&](const SelectedRows& selected, RandomRecords& /*records*/) {
     const auto is_wanted = [](std::string_view name) { return name.size() % 3 == 1; };
-    const auto layouts = must(selected.block.partial_layouts(selected.rows, is_wanted));
+    const auto layouts = must(selected.block.partial_layouts(
+        selected.rows, "test", [&](const RowLayout::Slot& slot) { return is_wanted(slot.name); }));
     std::vector<query::Row> covered;
     for (const RowLayout& layout : layouts) {
       EXPECT_TRUE(std::ranges::is_sorted(layout.rows));

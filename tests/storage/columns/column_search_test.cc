@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -19,6 +20,7 @@
 #include "raft/base/types.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
+#include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/format/record.h"
@@ -142,6 +144,28 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = R"(CEF:0|a|b|1|2|c|3|cs1=CORP\\nina b cs2=x)", .query = R"(cs1="CORP\nina b")"},
       {.message = "a=1\n  f(x, a=7 )\na=2", .query = "a>5", .matches = false},
       {.message = "ОШИБКА 5", .query = "ошибка"},
+      {.message = R"({"a":"x\u0026user_id=7"})", .query = "user_id"},
+      {.message = R"({"a":"user\u005fid"})", .query = "user_id"},
+      {.message = R"({"a":"M\u00fcller"})", .query = "müller"},
+      {.message = R"({"a":"\u0041bc"})", .query = "abc"},
+      {.message = R"({"a":"\ud835\udc00bc"})", .query = "abc"},
+      {.message = R"({"a":"e\u0301"})", .query = "\u00e9"},
+      {.message = R"({"a":"\"x\\u0026y\""})", .query = R"("x&y")"},
+      {.message = R"({"a":"x\fa1234567"})", .query = "a1234567"},
+      {.message = "1c0b524e-dead-4307-b884-abcdefabcdef_id", .query = "abcdefabcdef_id"},
+      {.message = R"({"a":"one","b":"-","c":"two"})",
+       .query = R"("one\",\"b\":\"-\",\"c\":\"two")"},
+      {.message = R"({"a":"one","b":"-","c":"two"})",
+       .query = R"("one\",\"b\":\"\",\"c\":\"two")",
+       .matches = false},
+      {.message = R"({"a":"x","b":true})", .query = R"(_line=~"(?-i)b..true")"},
+      {.message = R"({"a":[{"b":51}],"c":5})", .query = R"(_line=~"(?-i)\"b\":5")"},
+      {.message = R"({"b":1,"c":5})", .query = R"(_line=~"(?-i)\"b\":5")", .matches = false},
+      {.message = R"({"a":{"B":"x"},"c":5})", .query = R"(_line=~"(?i)b\":\"x\"\}")"},
+      {.message = R"({"a":"-","c":5})", .query = R"(_line=~"(?-i)\"a\":\"-\"")"},
+      {.message = "id=4bf92f3577b34da6", .query = "~4bf92f3577b34da6"},
+      {.message = "id=x4bf92f3577b34da6", .query = "~4bf92f3577b34da6"},
+      {.message = "id=4bf92f3577b34da6a", .query = "~4bf92f3577b34da6"},
   };
   ColumnWriterOptions options = fixture::default_options();
   options.dictionary.listed_values_max = 0;
@@ -165,6 +189,162 @@ TEST(ColumnSearch, LabelIsOnlyTheFirstOfSeveralMembers) {
   for (const std::string_view query : {"_label.a_b_c=1", "_label.a_b_c=2"})
     EXPECT_EQ(oracle.difference(must(Query::parse(query))), std::nullopt) << query;
   EXPECT_EQ(oracle.matches(), 1U);
+}
+
+// The other random records repeat too little to be counted.
+TEST(ColumnSearch, PrecomputedCountsAgreeWithTheMatcher) {
+  std::size_t blocks_opened = 0;
+  std::size_t searches = 0;
+  for (std::uint64_t seed = 1; seed <= (full_stress() ? 1500 : (kSanitized ? 5 : 60)); ++seed) {
+    Random random(seed);
+    const auto pick = [&](const std::vector<std::string>& choices) {
+      return choices[random.below(choices.size())];
+    };
+    SegmentBuilder builder;
+    for (std::uint32_t shard = 0; shard < 3; ++shard) {
+      std::vector<TestRecord> kinds(1 + random.below(2));
+      for (TestRecord& kind : kinds) {
+        kind.value = pick({"", "", "a=2", R"({"a":"1"})", R"({"a":2})", R"({"a":{"b":1}})"});
+        for (std::size_t left = random.below(3); left > 0; --left) {
+          kind.headers.push_back({.key = pick({"a", "a", "a.b", "a_b", "level"}),
+                                  .value = pick({"1", "2", "[1]", R"({"b":2})", R"({"b":null})"})});
+        }
+      }
+      std::vector<TestRecord> records(70);
+      const bool has_many_shapes = random.chance(1, 2);
+      for (TestRecord& record : records) {
+        record = kinds[random.below(kinds.size())];
+        if (has_many_shapes)
+          record.headers.push_back({.key = fmt::format("x{}", random.below(20)), .value = ""});
+      }
+      builder.add_records(shard_number(shard), records);
+    }
+    const PlainSegment segment = builder.seal();
+    ColumnWriterOptions options = fixture::random_options(random);
+    options.shared_block_bytes = 0;
+    SearchOracle oracle(segment, must(open_bytes(convert(segment, options))));
+    for (const std::string name : {"a", "a.b", "_label.a", "_label.a_b"}) {
+      for (const std::string& query : {name + "=1", "-" + name + ">1", name + ":*"}) {
+        ASSERT_EQ(oracle.difference(must(Query::parse(query)), {}, CountBy{.level = true}),
+                  std::nullopt)
+            << "seed " << seed << ", query " << query;
+        blocks_opened += oracle.last_stats().blocks_opened;
+        ++searches;
+      }
+      ASSERT_EQ(oracle.difference(must(Query::parse("*")), {}, CountBy{.field = name}),
+                std::nullopt)
+          << "seed " << seed;
+    }
+  }
+  EXPECT_LT(blocks_opened, 3 * searches);
+}
+
+// Four services, whose lines have twelve optional members, a nested object and escapes. One shard
+// of each has them as JSON messages, and one as fields.
+class SearchOfIrregularRecords : public testing::Test {
+ protected:
+  static TestRecord line(std::uint32_t n, std::uint32_t shard, Random& random) {
+    std::vector<fixture::TestHeader> members = {
+        {.key = "trace", .value = fmt::format(R"("{:016x}{:016x}")", 0xabcd'0000'0000'0000, n)},
+        {.key = "url", .value = fmt::format(R"("/a?x={}\u0026user=M\u00fcller")", n % 500)},
+        {.key = "note", .value = n % 100 == 0 ? R"("Connection refused")" : R"("done")"},
+        {.key = "http",
+         .value = fmt::format(R"({{"ms":{},"body":{{"hash":"f{:015x}"}}}})", n % 900,
+                              random.next() >> 4U)}};
+    for (char c = 'a'; c < 'm'; ++c) {
+      if (random.chance(1, 2)) members.push_back({.key = std::string("db_") + c, .value = "1"});
+    }
+    TestRecord record{.headers = {{.key = "app", .value = fmt::format("cart-{}", shard / 2)},
+                                  {.key = "level", .value = n % 100 == 0 ? "17" : "9"}}};
+    std::string json;
+    for (const fixture::TestHeader& member : members) {
+      json += fmt::format(R"({}"{}":{})", json.empty() ? "{" : ",", member.key, *member.value);
+      if (shard % 2 == 1) record.headers.push_back(member);
+    }
+    record.value = shard % 2 == 0 ? json + "}" : "";
+    return record;
+  }
+  static PlainSegment lines() {
+    Random random(1);
+    SegmentBuilder builder;
+    for (std::uint32_t shard = 0; shard < 8; ++shard) {
+      std::vector<TestRecord> records(1000);
+      for (std::uint32_t i = 0; i < records.size(); ++i)
+        records[i] = line(shard * 1000 + i, shard, random);
+      builder.add_records(shard_number(shard), records);
+    }
+    return builder.seal();
+  }
+  // Also checks the number of matches.
+  SearchStats stats_of(std::string_view query, std::size_t matches) {
+    const std::size_t before = oracle_.matches();
+    EXPECT_EQ(oracle_.difference(must(Query::parse(query))), std::nullopt) << query;
+    EXPECT_EQ(oracle_.matches() - before, matches) << query;
+    return oracle_.last_stats();
+  }
+
+  const PlainSegment segment_ = lines();
+  const std::shared_ptr<const ColumnReader> reader_ = must(open_bytes(convert(segment_)));
+  SearchOracle oracle_{segment_, reader_};
+};
+
+TEST_F(SearchOfIrregularRecords, SplitsEveryLineAndObject) {
+  const Dictionary& dictionary = *must(reader_->dictionary());
+  EXPECT_GT(dictionary.shapes.size(), 4000U);
+  for (const Slot& slot : dictionary.slots) {
+    EXPECT_NE(slot.kind, SlotKind::kUnsplitJson);
+    EXPECT_FALSE(slot.name == "http" && slot.has_column());
+  }
+}
+
+TEST_F(SearchOfIrregularRecords, ReadsNeitherTheIdsNorWholeRecords) {
+  // The traces and the hashes alone have 24 bytes for each of the 8,000 records.
+  constexpr std::uint64_t kIdBytes = 24 * 8000;
+  for (const auto& [query, matches] : std::vector<std::pair<std::string, std::size_t>>{
+           {"http.ms<1", 9},
+           {"_label.http_ms=0", 4},
+           {"refused", 80},
+           {R"(_line=~"(?-i)connection")", 0},
+           {R"(_line=~"(?-i)\"note\":\"Connection refused")", 40},
+           {R"(_line=~"(?-i)\"ms\":0,")", 5},
+           {"db_z=1", 0}}) {
+    const SearchStats stats = stats_of(query, matches);
+    EXPECT_EQ(stats.records_rebuilt, 0U) << query;
+    EXPECT_LT(stats.decompressed_bytes, kIdBytes) << query;
+  }
+}
+
+TEST_F(SearchOfIrregularRecords, OpensOnlyTheBlockOfAnIdInALineFilter) {
+  EXPECT_EQ(stats_of(R"(_line=~"(?-i)abcd0000000000000000000000000007")", 1).blocks_opened, 1U);
+}
+
+TEST_F(SearchOfIrregularRecords, OpensOnlyTheBlocksOfALabel) {
+  EXPECT_EQ(stats_of("_label.app=cart-2", 2000).blocks_opened, 2U);
+  EXPECT_EQ(stats_of(R"(_label.app=~"cart-[12]")", 4000).blocks_opened, 4U);
+}
+
+TEST_F(SearchOfIrregularRecords, CountsByLevelOrLabelWithoutOpeningABlock) {
+  for (const CountBy& by : {CountBy{.level = true}, CountBy{.field = "_label.app"}}) {
+    ColumnSearch search(reader_, must(Query::parse(R"(_label.app=~"cart-.")")));
+    query::CountSink sink(by);
+    for (const auto& [block, parts] : fixture::runs_by_block(*reader_))
+      ASSERT_TRUE(fixture::scan_block(search, parts, sink));
+    EXPECT_EQ(sink.state().records.size(), by.level ? 2U : 4U);
+    EXPECT_EQ(search.stats().blocks_opened, 0U) << by.field;
+  }
+}
+
+TEST(ColumnSearch, FieldsWhoseNamesAreIdsLeaveColumnsForOtherRecords) {
+  std::vector<TestRecord> maps(3000);
+  for (std::size_t i = 0; i < maps.size(); ++i)
+    maps[i].headers = {{.key = "stock", .value = fmt::format(R"({{"item{}":1}})", i)}};
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), maps);
+  builder.add_records(shard_number(1), std::vector<TestRecord>{{.value = R"({"a":1,"b":2})"}});
+  const auto reader = must(open_bytes(convert(builder.seal())));
+  const Dictionary& dictionary = *must(reader->dictionary());
+  EXPECT_LT(dictionary.columns.size(), kColumnsMax);
+  EXPECT_EQ(dictionary.slots.back().name, "b");
 }
 
 // Requests in two shards: JSON in the first, text in the second.

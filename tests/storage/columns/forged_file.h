@@ -47,7 +47,7 @@ class FileForger {
         edit_(edit) {}
 
   [[nodiscard]] std::vector<std::byte> forge() {
-    Head head = must(decode_head(must(old_metadata_.read(header_.head))));
+    Head head = must(decode_head(must(old_metadata_.read(header_.head)), header_.version));
     head.dictionary = put(must(old_metadata_.read(head.dictionary)), metadata_);
     for (SegmentPart& page : head.frame_pages) {
       page.part = put(must(old_metadata_.read(page.part)), metadata_);
@@ -58,7 +58,7 @@ class FileForger {
       block.has_keys = false;
     }
     copy(head.counts);
-    header_.head = put(encode_head(head).bytes(), metadata_);
+    header_.head = put(encode_head(head, header_.version).bytes(), metadata_);
     header_.metadata_bytes = static_cast<std::uint32_t>(metadata_.size());
     header_.body_bytes = body_.size();
     std::vector<std::byte> out(header_.file_bytes());
@@ -84,6 +84,7 @@ class FileForger {
     copy(block.row_shapes);
     copy(block.row_times);
     copy(block.plain);
+    copy(block.message_sizes);
     return put(encode_block_header(block).bytes(), body_);
   }
 

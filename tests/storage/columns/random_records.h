@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/random.h"
+#include "storage/columns/file_head.h"
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_batch.h"
@@ -116,7 +117,8 @@ class RandomRecords {
                           "1#/0#/26", "#ms", "#.#s", "00#", "##T##", "#t#", "#abcd"}));
       case 4:
         return fill(pick({"%%%%%%%%", "%%%%%%%%%", "%%%%%%%%-face-%%%%-dead-%%%%%%%%%%%%", "ssh#",
-                          "blk_-#####", "blk_#", "0x%%%%", "R##-M#", "timeout#", "A%%%%%%F"}));
+                          "blk_-#####", "blk_#", "0x%%%%", "%%%%%%%%%%%%%%%%", "%%%%%%%%%%%%",
+                          "R##-M#", "timeout#", "A%%%%%%F"}));
       case 5: {
         const std::string left = name();
         const std::string sign = pick({"=", "=", "=\"", ": ", "='"});
@@ -127,8 +129,31 @@ class RandomRecords {
                      "straße", "\uFF11\uFF12", "\u200D", "\u00AD", "\u212A", "İ", "，", "\xFF",
                      "\xE6\x94", "\u00A0"});
       default:
-        return pick({"\\n", "\\", "\\\\", "\\\"", "\\u0031", "\\u652f", "\x1b[31m", "\x1b[0m", "\"",
-                     "\x01", "\x07", std::string_view("\0", 1), "\n", "{", "[", "\\t", "\n "});
+        return pick({"\\n",
+                     "\\",
+                     "\\\\",
+                     "\\\"",
+                     "\\u0031",
+                     "\\u652f",
+                     "\\u0026",
+                     "\\u00e9",
+                     "\\u005f",
+                     "\\u0301",
+                     "\\ud83d\\ude00",
+                     "\\ud835\\udc00",
+                     "\\uff11",
+                     "\\u",
+                     "\x1b[31m",
+                     "\x1b[0m",
+                     "\"",
+                     "\x01",
+                     "\x07",
+                     std::string_view("\0", 1),
+                     "\n",
+                     "{",
+                     "[",
+                     "\\t",
+                     "\n "});
     }
   }
   std::string text() {
@@ -170,6 +195,7 @@ class RandomRecords {
       std::string content = random_.chance(1, 2) ? token() : text();
       if (odd_ && random_.chance(1, 10)) content = json_object(depth + 2);
       if (odd_ && random_.chance(1, 10)) return '"' + content + '"';
+      if (odd_ && random_.chance(1, 4) && !content.contains('"')) return '"' + content + '"';
       append_json(content, out);
       return out;
     }
@@ -221,6 +247,8 @@ class RandomRecords {
         return {.key = name(), .value = std::nullopt};
       case 4:
         return {.key = name(), .value = json_value(1)};
+      case 6:
+        return {.key = name(), .value = varied(objects_, json_object(1))};
       case 5:
         return {.key = name(), .value = text()};
       default:
@@ -253,8 +281,26 @@ class RandomRecords {
     }
     return '"' + pattern + (has_group ? ")" : pick({"", "", ".?", "$"})) + '"';
   }
+  // As LogQL's line filters are translated.
+  std::string line_filter(std::string_view piece) {
+    std::string pattern = pick({"(?-i)", "(?-i)", "(?-i)(?i)"});
+    for (const char c : piece)
+      pattern +=
+          (c > ' ' && c < '0') || (c > '9' && c < 'A') || std::string_view("[\\]^{|}").contains(c)
+              ? std::string{'\\', c}
+              : std::string{c};
+    return "_line=~" + query::quoted(pattern + pick({"", "", "|zzzz"}));
+  }
   std::string text_query(const std::string& piece) {
-    switch (random_.below(10)) {
+    switch (random_.below(12)) {
+      case 10:
+        return line_filter(piece);
+      case 11: {
+        const std::string start = pick({"", "\"", "{\"", ",\""});
+        const std::string member = start + name();
+        return line_filter(member + pick({"\":", "\": "}) +
+                           pick({"", "1", "50", "\"", "\"e", "{", "null,", "true}"}));
+      }
       case 0:
         return piece;
       case 1:
@@ -305,6 +351,7 @@ class RandomRecords {
   bool odd_ = false;
   TimeMs time_ = 1'700'000'000'000;
   std::vector<std::string> messages_;
+  std::vector<std::string> objects_;
   std::vector<TestRecord> records_;
 };
 
@@ -316,6 +363,7 @@ inline ColumnWriterOptions random_options(Random& random) {
   if (random.chance(1, 5)) options.dictionary.columns_max = 1 + random.below(6);
   if (random.chance(1, 5)) options.dictionary.column_templates_bytes_max = random.below(2000);
   if (random.chance(1, 5)) options.dictionary.shapes_bytes_max = random.below(60'000);
+  if (random.chance(1, 4)) options.version = FileVersion::k1;
   if (random.chance(1, 3)) options.dictionary.listed_values_max = 0;
   return options;
 }

@@ -23,8 +23,10 @@
 #include "raft/base/types.h"
 #include "storage/columns/column_cache.h"
 #include "storage/columns/column_reader.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/columns/read_only_file.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/format/record.h"
 #include "storage/io/file.h"
@@ -131,6 +133,19 @@ TEST(CompressedSegmentTest, ShardsOfASmallSegmentShareABlock) {
   ASSERT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
   const auto file = columns_of(*open_segment(*log.disk.root(), kFirst).value());
   EXPECT_EQ(file->head().blocks.size(), 1U);
+}
+
+TEST(CompressedSegmentTest, HasTheVersionThatTheFeatureLevelAllows) {
+  for (const auto& [level, version] : {std::pair(kFirstFeatureLevel, columns::FileVersion::k1),
+                                       std::pair(kSplitFieldsLevel, columns::FileVersion::k2)}) {
+    Sealed log;
+    log.world.options.feature_level = [level] { return level; };
+    ASSERT_TRUE(log.world.open());
+    ASSERT_TRUE(run_idle_jobs(log.world.log()));
+    ASSERT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
+    EXPECT_EQ(columns_of(*open_segment(*log.disk.root(), kFirst).value())->header().version,
+              version);
+  }
 }
 
 TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
