@@ -74,6 +74,7 @@ lignum_library(lignum_columns
     columns/index_writer.cc
     columns/integer_codec.cc
     columns/json_splitter.cc
+    columns/mapped_codes.cc
     columns/column_cache.cc
     columns/part_codec.cc
     columns/plain_chunk.cc

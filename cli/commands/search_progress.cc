@@ -94,13 +94,13 @@ void SearchProgress::print_stats() const {
                     Millis(work.elapsed).count(), Millis(work.cpu).count()));
     if (work.rows_scanned != 0) {
       session_.terminal.notice(
-          fmt::format("node {}: {} of these rows were scanned one by one, because {}", node.value(),
-                      grouped(work.rows_scanned),
+          fmt::format("node {}: {} of these rows were scanned one by one, some or all because {}",
+                      node.value(), grouped(work.rows_scanned),
                       work.scan_reason.empty() ? "they are not in columns yet" : work.scan_reason));
     }
     if (work.rows_rebuilt != 0) {
       session_.terminal.notice(
-          fmt::format("node {}: {} of these rows were rebuilt from all their columns, because the "
+          fmt::format("node {}: a row was rebuilt from all its columns {} times, because the "
                       "query needs whole records",
                       node.value(), grouped(work.rows_rebuilt)));
     }

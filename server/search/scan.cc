@@ -62,7 +62,9 @@ std::string_view scan_reason_of(const Error& error, bool are_stages_overdue) {
     return "a block of their columns could not be read";
   if (error.code() == Errc::kTimeout || are_stages_overdue)
     return "the query took too long for a block of their columns";
-  return "a block of their columns needed more memory than the search had";
+  if (error.code() == Errc::kTooLarge || error.code() == Errc::kOverloaded)
+    return "a block of their columns needed more memory than the search had";
+  return "the search of a block of their columns failed";
 }
 
 // Calls visit(range, row, offset) for the rows that are not erased.
@@ -253,8 +255,11 @@ Result<void> Scan::select_runs(std::span<RunRange> ranges, bool may_open_block) 
       parts.push_back(part);
     }
   }
-  if (parts.empty() || !may_open_block) return {};
-  return select_rows(undecided, parts);
+  if (parts.empty()) return {};
+  if (may_open_block) return select_rows(undecided, parts);
+  if (stats_.scan_reason.empty())
+    stats_.scan_reason = "they are a small part of a block that they share with other streams";
+  return {};
 }
 
 Result<void> Scan::select_rows(std::span<RunRange* const> ranges,

@@ -77,6 +77,7 @@ Result<std::unique_ptr<BlockReader>> BlockReader::open(const PartSource& source,
 Result<void> BlockReader::index_chunks() {
   const Dictionary& dictionary = context_.dictionary;
   chunk_numbers_.assign(dictionary.columns.size(), kNoChunk);
+  context_.chunks = header_.chunks;
   chunks_.reserve(header_.chunks.size());
   for (const ChunkLocation& location : header_.chunks) {
     if (location.column >= dictionary.columns.size()) return corrupt("column of a chunk");
@@ -130,9 +131,10 @@ Result<std::span<const std::uint32_t>> BlockReader::message_sizes() {
 Result<void> BlockReader::prefetch() {
   constexpr std::uint64_t kWindowBytesMax = std::uint64_t{512} << 10;
   if (std::exchange(is_prefetched_, true) || header_.chunks.empty()) return {};
-  // This is the writer's order. In any other, the parts outside of the window are read one by one.
-  const ChunkLocation& chunk = header_.chunks.back();
-  const PartLocation& last = chunk.variables.bytes == 0 ? chunk.codes : chunk.variables;
+  // The writer begins with the shapes. Parts outside of the window would be read one by one.
+  PartLocation last;
+  for (const ChunkLocation& chunk : header_.chunks)
+    last = std::ranges::max({last, chunk.codes, chunk.variables}, {}, &PartLocation::position);
   const std::uint64_t begin = header_.row_shapes.position;
   const std::uint64_t bytes = last.position + last.stored_bytes + kPartChecksumBytes - begin;
   if (bytes > kWindowBytesMax) return {};

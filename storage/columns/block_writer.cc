@@ -25,6 +25,7 @@
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/integer_codec.h"
+#include "storage/columns/mapped_codes.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/run_counts.h"
 #include "storage/format/level.h"
@@ -118,6 +119,7 @@ bool BlockWriter::add_rows(InputBatch& batch) {
       count > kBlockRowsMax - shapes_.size()) {
     return false;
   }
+  dictionary_.set_stream(batch.header.shard.stream);
   const std::size_t first_row = shapes_.size();
   std::vector<std::string_view> values;
   for (std::size_t i = 0; i < count; ++i) {
@@ -224,6 +226,13 @@ Result<void> BlockWriter::write_chunks() {
     listed_codes_[column] = std::move(chunk.listed_codes);
   }
   values_.clear();
+  const std::vector<PartEncoder> listed =
+      encode_listed_codes(listed_codes_, dictionary_.version() != FileVersion::k1);
+  for (ChunkLocation& chunk : header_.chunks) {
+    if (chunk.variable_kinds != 0) continue;
+    TRY_ASSIGN(codes, region_.append(listed[chunk.column]));
+    chunk.codes = codes;
+  }
   // Even Base64 compresses better than this, so the records are encrypted or compressed. Looking
   // for words in all their Unicode forms would take most of the time that a bundle costs.
   constexpr std::uint64_t kSmallBytes = std::uint64_t{64} << 10;

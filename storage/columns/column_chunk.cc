@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "storage/columns/dictionary.h"
 #include "storage/columns/dictionary_builder.h"
 #include "storage/columns/integer_codec.h"
+#include "storage/columns/mapped_codes.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
@@ -102,6 +104,9 @@ Result<WrittenChunk> write_chunk(std::uint16_t column, std::span<const std::stri
                                  DictionaryBuilder& dictionary, BlockKeys& keys,
                                  RegionWriter& region) {
   SplitValues split = split_values(column, values, dictionary, keys);
+  if (split.lists.empty())
+    return WrittenChunk{.location = {.column = column, .codes = {}, .variables = {}},
+                        .listed_codes = std::move(split.codes)};
   PartEncoder codes;
   encode_integers(split.codes, codes);
   PartEncoder variables;
@@ -117,12 +122,11 @@ Result<WrittenChunk> write_chunk(std::uint16_t column, std::span<const std::stri
   }
   TRY_ASSIGN(codes_part, region.append(codes));
   TRY_ASSIGN(variables_part, region.append(variables));
-  if (kinds != 0) split.codes.clear();
   return WrittenChunk{.location = {.column = column,
                                    .variable_kinds = kinds,
                                    .codes = codes_part,
                                    .variables = variables_part},
-                      .listed_codes = std::move(split.codes)};
+                      .listed_codes = {}};
 }
 
 Result<void> ChunkReader::read_codes() {
@@ -130,10 +134,33 @@ Result<void> ChunkReader::read_codes() {
   TRY(context_.budget.reserve(3 * size_ * sizeof(std::uint32_t)));
   TRY_ASSIGN(bytes, context_.read(location_.codes));
   PartDecoder in(bytes);
-  std::vector<std::uint32_t> codes = decode_codes(in, size_, column_.templates.size());
+  const std::optional<CodeMap> map = decode_code_map(in, size_, column_.templates.size());
+  TRY_ASSIGN(codes, map ? mapped_codes(*map) : decode_codes(in, size_, column_.templates.size()));
   TRY(in.finish("template codes"));
   codes_ = std::move(codes);
   return {};
+}
+
+Result<std::vector<std::uint32_t>> ChunkReader::mapped_codes(const CodeMap& map) {
+  const auto source = std::ranges::find(context_.chunks, map.source, &ChunkLocation::column);
+  if (source == context_.chunks.end()) return corrupt("source of template codes");
+  // The source's own reader cannot be used, because only the shapes may determine its size.
+  if (context_.mapped_from != &*source || context_.source_codes.size() != size_) {
+    TRY(context_.budget.reserve(source->codes.bytes + size_ * sizeof(std::uint32_t)));
+    TRY_ASSIGN(bytes, context_.read(source->codes));
+    PartDecoder in(bytes);
+    auto decoded =
+        decode_codes(in, size_, context_.dictionary.columns[map.source].templates.size());
+    TRY(in.finish("source of template codes"));
+    context_.source_codes = std::move(decoded);
+    context_.mapped_from = &*source;
+  }
+  std::vector<std::uint32_t> codes = context_.source_codes;
+  for (std::uint32_t& code : codes) {
+    if (code - map.first >= map.table.size()) return corrupt("table of template codes");
+    code = map.table[code - map.first];
+  }
+  return codes;
 }
 
 Result<void> ChunkReader::load_variables_part() {

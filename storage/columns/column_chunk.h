@@ -16,6 +16,7 @@
 #include "storage/columns/block_header.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/dictionary_builder.h"
+#include "storage/columns/mapped_codes.h"
 #include "storage/columns/part_codec.h"
 #include "storage/columns/variable_list.h"
 
@@ -25,7 +26,8 @@ class BlockKeys;
 
 struct WrittenChunk {
   ChunkLocation location;
-  // The template code of each value, if no value has a variable; otherwise empty.
+  // The template code of each value, if no value has a variable; otherwise empty. These codes are
+  // not written yet, because they may follow from those of another chunk (mapped_codes.h).
   std::vector<std::uint64_t> listed_codes;
 };
 
@@ -61,6 +63,11 @@ class ChunkReader {
     DecodeBudget budget;
     std::uint64_t decompressed_bytes = 0;
     PartSource::Window window = {};
+    // As in the block's header.
+    std::span<const ChunkLocation> chunks = {};
+    // The codes of the last chunk from which another one was mapped.
+    const ChunkLocation* mapped_from = nullptr;
+    std::vector<std::uint32_t> source_codes = {};
 
     [[nodiscard]] Result<std::vector<std::byte>> read(const PartLocation& part) {
       decompressed_bytes += part.bytes;
@@ -142,6 +149,7 @@ class ChunkReader {
   };
 
   [[nodiscard]] Result<void> read_codes();
+  [[nodiscard]] Result<std::vector<std::uint32_t>> mapped_codes(const CodeMap& map);
   [[nodiscard]] Result<void> load_variables_part();
 
   Context& context_;

@@ -32,6 +32,9 @@ constexpr std::size_t kContextBytesMax = 24;
 // times on average.
 constexpr std::size_t kFewValues = 4;
 constexpr std::size_t kRepetitionsMin = 16;
+// The names in a field with more members than this are probably data, as in {"sku123":2}. Splitting
+// it would triple its size, and take the columns of other fields.
+constexpr std::size_t kMemberColumnsMax = 256;
 
 char* write_with_length(std::string_view text, char* out) {
   const auto length = static_cast<std::uint32_t>(text.size());
@@ -42,6 +45,17 @@ char* write_with_length(std::string_view text, char* out) {
 // The kinds of members are in the order of their types, and `first` is that of a string.
 SlotKind slot_kind_of(JsonMember::Type type, SlotKind first) {
   return static_cast<SlotKind>(std::to_underlying(first) + std::to_underlying(type));
+}
+
+// A header and a member of the same name have separate columns.
+std::string column_name(const Slot& slot) {
+  SlotKind family = slot.kind;
+  if (is_header(slot.kind)) family = SlotKind::kField;
+  if (is_nested(slot.kind)) family = SlotKind::kNestedString;
+  if (is_in_message(slot.kind)) {
+    family = is_member(slot.kind) ? SlotKind::kString : SlotKind::kMessage;
+  }
+  return static_cast<char>(family) + slot.name;
 }
 
 // Searches treat the names of the other fields specially.
@@ -74,12 +88,15 @@ std::optional<std::uint32_t> DictionaryBuilder::split(const RecordView& record,
                                                       std::vector<std::string_view>& values) {
   const std::size_t earlier_values = values.size();
   Splitting splitting = version_ == FileVersion::k1 ? Splitting::kMessage : Splitting::kAll;
-  while (true) {
+  whole_fields_.clear();
+  for (bool is_first = true;; is_first = false) {
     scan(record, splitting, values);
     if (const auto known = shapes_.find({signature_.data(), signature_bytes_})) return known;
     if (const auto added = add_shape(); added || splitting == Splitting::kNothing) return added;
-    splitting = nested_members_ != 0 ? Splitting::kMessage : Splitting::kNothing;
     values.resize(earlier_values);
+    // If some fields were the cause, the others get a second attempt.
+    if (!is_first || whole_fields_.empty())
+      splitting = nested_members_ != 0 ? Splitting::kMessage : Splitting::kNothing;
   }
 }
 
@@ -113,6 +130,11 @@ void DictionaryBuilder::scan(const RecordView& record, Splitting splitting,
   values.push_back(message);
 }
 
+std::size_t DictionaryBuilder::member_columns(std::string_view field) const {
+  const auto found = member_columns_.find(field);
+  return found == member_columns_.end() ? 0 : found->second;
+}
+
 void DictionaryBuilder::scan_header(const HeaderView& header, Splitting splitting,
                                     std::vector<std::string_view>& values) {
   const std::string_view value = text_of(header.value.value_or(Bytes()));
@@ -123,8 +145,10 @@ void DictionaryBuilder::scan_header(const HeaderView& header, Splitting splittin
     return slot.kind == SlotKind::kSplitField && slot.name == header.key;
   };
   if (splitting == Splitting::kAll && kind == SlotKind::kField && value.starts_with('{') &&
-      may_split_field(header.key) && std::ranges::none_of(slots_, is_namesake) &&
-      json_.split(value) && nested_members_ + json_.values().size() <= kJsonMembersMax) {
+      may_split_field(header.key) && !whole_fields_.contains(header.key) &&
+      member_columns(header.key) <= kMemberColumnsMax &&
+      std::ranges::none_of(slots_, is_namesake) && json_.split(value) &&
+      nested_members_ + json_.values().size() <= kJsonMembersMax) {
     nested_members_ += json_.values().size();
     add_slot({.kind = SlotKind::kSplitField, .name = header.key, .text = value}, json_.skeleton());
     values.insert(values.end(), json_.values().begin(), json_.values().end());
@@ -161,20 +185,25 @@ std::optional<std::uint32_t> DictionaryBuilder::add_shape() {
   if (shapes_bytes_ + signature_bytes_ > bytes_max) return std::nullopt;
   std::vector<Slot> slots;
   std::string suffix;
+  bool is_described = true;
   for (const SlotView& slot : slots_) {
     std::optional<std::string> text =
         slot.kind == SlotKind::kSplitField || slot.kind == SlotKind::kString
             ? add_members(slot, slots)
             : std::string(slot.text);
-    if (!text) return std::nullopt;
-    if (slot.kind == SlotKind::kString) {
+    if (!text) {
+      is_described = false;
+      if (slot.kind == SlotKind::kSplitField) whole_fields_.emplace(slot.name);
+    } else if (slot.kind == SlotKind::kString) {
       suffix = *std::move(text);
     } else {
       slots.push_back(
           {.kind = slot.kind, .name = std::string(slot.name), .text = *std::move(text)});
     }
   }
-  // Only the writer has the signatures, but they are larger than the shapes of version 2.
+  if (!is_described) return std::nullopt;
+  // Only the writer has the signatures, but they are larger than the shapes of version 2. They
+  // count half, because FileBuilder reckons with several copies of what is counted here.
   const bool shares_slots = version_ != FileVersion::k1;
   const std::size_t bytes =
       shape_bytes(slots, suffix, version_) + (shares_slots ? signature_bytes_ / 2 : 0);
@@ -202,6 +231,7 @@ std::optional<std::string> DictionaryBuilder::add_members(const SlotView& object
   const bool is_message = object.kind == SlotKind::kString;
   const std::string prefix = is_message ? "" : std::string(object.name) + '.';
   std::string_view skeleton = json_.skeleton();
+  std::size_t columns = member_columns(object.name);
   for (const JsonMember& member : *members) {
     const std::size_t placeholder = skeleton.find(kSkeletonPlaceholder);
     slots.push_back({.kind = slot_kind_of(member.type,
@@ -210,22 +240,20 @@ std::optional<std::string> DictionaryBuilder::add_members(const SlotView& object
                      .name = prefix + member.path,
                      .text = std::string(skeleton.substr(0, placeholder))});
     skeleton.remove_prefix(placeholder + 2);
+    if (!is_message && !columns_.find(column_name(slots.back())) && ++columns > kMemberColumnsMax) {
+      member_columns_.insert_or_assign(std::string(object.name), columns);
+      return std::nullopt;
+    }
   }
   return std::string(skeleton);
 }
 
 std::uint16_t DictionaryBuilder::column_of(const Slot& slot) {
-  // A header and a member of the same name have separate columns.
-  SlotKind family = slot.kind;
-  if (is_header(slot.kind)) family = SlotKind::kField;
-  if (is_nested(slot.kind)) family = SlotKind::kNestedString;
-  if (is_in_message(slot.kind)) {
-    family = is_member(slot.kind) ? SlotKind::kString : SlotKind::kMessage;
-  }
-  const std::string name = static_cast<char>(family) + slot.name;
+  const std::string name = column_name(slot);
   if (const auto known = columns_.find(name)) return static_cast<std::uint16_t>(*known);
   if (states_.size() < limits_.columns_max) {
     columns_.insert(name, static_cast<std::uint32_t>(states_.size()));
+    if (is_nested(slot.kind)) ++member_columns_[slot.name.substr(0, slot.field_bytes)];
     states_.emplace_back();
     dictionary_.columns.emplace_back();
   }

@@ -7,11 +7,16 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "raft/base/types.h"
 #include "storage/columns/dictionary.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/json_splitter.h"
@@ -47,6 +52,12 @@ class DictionaryBuilder {
   [[nodiscard]] FileVersion version() const { return version_; }
   // What the dictionary counts toward its limits.
   [[nodiscard]] std::size_t memory_bytes() const { return shapes_bytes_ + templates_bytes_; }
+
+  // Names the stream of the next records. A field may take only so many columns for each stream, so
+  // the records of a stream must be consecutive.
+  void set_stream(StreamId stream) {
+    if (std::exchange(stream_, stream) != stream) member_columns_.clear();
+  }
 
   // Returns the shape of the record, and appends a value to `values` for each slot that has a
   // column. The values point into the record. Returns nothing if the shape is new and there is no
@@ -85,15 +96,17 @@ class DictionaryBuilder {
 
   // Sets slots_ and signature_, and appends the values.
   void scan(const RecordView& record, Splitting splitting, std::vector<std::string_view>& values);
+  [[nodiscard]] std::size_t member_columns(std::string_view field) const;
   void scan_header(const HeaderView& header, Splitting splitting,
                    std::vector<std::string_view>& values);
   // Appends to slots_ and signature_. `detail` is what identifies the slot besides its name.
   void add_slot(const SlotView& slot, std::string_view detail = {});
-  // Adds the shape of the last scan(). Returns nothing if it is too large, or if its members cannot
-  // be described.
+  // Adds the shape of the last scan(). Returns nothing if it is too large, or if add_members()
+  // fails. The fields for which that fails are added to whole_fields_.
   [[nodiscard]] std::optional<std::uint32_t> add_shape();
   [[nodiscard]] std::size_t shapes_bytes_max() const;
-  // Appends the members of a split slot, and returns the text after their last value.
+  // Appends the members of a split slot, and returns the text after their last value. Returns
+  // nothing if they cannot be described, or if a field would get too many columns.
   [[nodiscard]] std::optional<std::string> add_members(const SlotView& object,
                                                        std::vector<Slot>& slots);
   [[nodiscard]] std::uint16_t column_of(const Slot& slot);
@@ -105,6 +118,10 @@ class DictionaryBuilder {
   ShapeAdder adder_{dictionary_};
   std::deque<ColumnState> states_;
   StringTable columns_;
+  StreamId stream_;
+  // By the name of a field: the columns that its members have added, or asked for in vain, in this
+  // stream. Beyond the limit, the field stays whole.
+  std::map<std::string, std::size_t, std::less<>> member_columns_;
   // By signature, a string that identifies a shape and is cheap to build.
   StringTable shapes_;
   std::size_t shapes_bytes_ = 0;
@@ -117,6 +134,8 @@ class DictionaryBuilder {
   std::size_t signature_bytes_ = 0;
   // The number of members that the fields of the current record have.
   std::size_t nested_members_ = 0;
+  // Its fields that could not be split.
+  std::set<std::string_view> whole_fields_;
 };
 
 }  // namespace lignum::columns

@@ -1,10 +1,10 @@
 #pragma once
 
-// Splits a message that is a JSON object into its skeleton and the values of its members. The
-// skeleton is all other text, including names and white space, so the message can be rebuilt byte
-// for byte. A JSON library would not do: it decodes the values and drops the white space.
+// Splits a message or field that is a JSON object into its skeleton and the values of its members.
+// The skeleton is all other text, including names and white space, so the object can be rebuilt
+// byte for byte. A JSON library would not do: it decodes the values and drops the white space.
 //
-// Searches rely on this property: the query matcher parses every message that is split, and finds
+// Searches rely on this property: the query matcher parses every object that is split, and finds
 // the same members in it. The splitter therefore accepts only what JsonScanner does.
 
 #include <cstddef>

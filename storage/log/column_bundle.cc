@@ -21,10 +21,12 @@
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/frame_page.h"
 #include "storage/columns/key_extractor.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/format/byte_order.h"
+#include "storage/format/feature_level.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
@@ -201,6 +203,7 @@ Result<Payload> write_column_bundle(GroupId group, WallTime tier_version,
     TRY(layout.add(header));
   }
   columns::ColumnWriterOptions options{.key = search_index_key(*layout.seal("", nullptr)),
+                                       .version = columns::file_version_at(kTieringLevel),
                                        .extractor = search_keys,
                                        .expansion_max = kBundleExpansionMax,
                                        .caller_verifies = true};

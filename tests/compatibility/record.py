@@ -66,7 +66,7 @@ level = "info"
 CENTURY_MS = 100 * 365 * 86_400_000
 # The suffixes of the objects that are created before and after the restart.
 PHASES = ["saved", "logged"]
-STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "agent",
+STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "objects", "agent",
            "agent-stateless", *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered") for phase in PHASES)]
 # What logctl does not print: sets, who may own rules, and which streams are topics or were dropped.
 PATHS = ["/v1/markers", "/v1/receivers",
@@ -111,6 +111,10 @@ def add_streams(cluster):
     append(cluster, "app", range(1500))
     for number, codec in enumerate(["gzip", "snappy", "lz4", "zstd"]):
         append(cluster, "app", range(1500 + 20 * number, 1520 + 20 * number), "--compress", codec)
+    # Version 2 of column files splits both objects, and maps the codes of the team from the pod's.
+    objects = ({"msg": json.dumps({"took": n % 97, "user": "Müller"}),
+                "fields": {"pod": json.dumps({"name": f"web{n % 4}", "team": "ab"[n % 2]})}} for n in range(6000))
+    cluster.logctl("append", "objects", "--create", "--records", stdin="".join(json.dumps(each) + "\n" for each in objects))
     cluster.logctl("append", "app", stdin="password hunter2\nno secret\n")
     cluster.logctl("erase", "app", "--text", "hunter2", "--yes")
     cluster.logctl("erase", "app", "--text", "/77 took", "--yes")

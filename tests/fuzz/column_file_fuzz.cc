@@ -20,6 +20,7 @@
 #include "raft/base/payload.h"
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_writer.h"
+#include "storage/columns/file_head.h"
 #include "storage/columns/read_only_file.h"
 #include "storage/query/count_types.h"
 #include "storage/query/pipeline/pipeline.h"
@@ -64,6 +65,8 @@ columns::ColumnWriterOptions options_of(std::uint8_t bits) {
   if ((bits & 2U) != 0) options.block_bytes = 1;
   if ((bits & 4U) != 0) options.dictionary.columns_max = 2;
   if ((bits & 8U) != 0) options.dictionary.column_templates_bytes_max = 200;
+  if ((bits & 16U) != 0) options.version = columns::FileVersion::k1;
+  if ((bits & 32U) != 0) options.dictionary.shapes_bytes_max = 4000;
   return options;
 }
 

@@ -483,7 +483,7 @@ MatchExtent BlockFilter::extent_of(const Node& node, const Run& run) {
 }
 
 MatchExtent BlockFilter::extent_by_counts(const Node& leaf, const Run& run) {
-  // Long values and slow patterns are left to the block, where their time and memory are limited.
+  // Long values are left to the block, where the time and memory of a pattern are limited.
   constexpr std::size_t kValueBytesMax = 256;
   if (query::is_msg(leaf.name) || leaf.name == query::kLineName) return MatchExtent::kUnknown;
   const auto found = run_values_.find(run, leaf.name).value_or(std::nullopt);

@@ -182,12 +182,9 @@ bool ColumnSearch::count(const ScopedRun& part, const query::Sink& sink, query::
   if (extent_of(*part.run, part.scope) != MatchExtent::kAll) return false;
   const auto wanted = sink.counted_rows(part.run->earliest, part.run->latest);
   if (!wanted) return false;
-  const Result<bool> made =
-      make_counted_rows(rows_->block_filter().run_values(), rows_->values(), part, *wanted, rows);
   // The precomputed counts are derived data, so the block stands in if they cannot be read.
-  if (!made && (made.error().code() == Errc::kCorrupt || made.error().code() == Errc::kIo))
-    skipped_counts_ = true;
-  return made.value_or(false);
+  return make_counted_rows(rows_->block_filter().run_values(), rows_->values(), part, *wanted, rows)
+      .value_or(false);
 }
 
 bool ColumnSearch::has_counts(const ScopedRun& part, const query::Sink& sink) {
@@ -258,7 +255,8 @@ Result<ColumnSearch::Excerpt> ColumnSearch::excerpt(const Run& run,
 SearchStats ColumnSearch::stats() const {
   SearchStats stats = rows_->values().stats();
   stats.rows_examined = rows_examined_;
-  stats.skipped_corruption = skipped_counts_ || rows_->block_filter().keys().corrupt();
+  stats.skipped_corruption =
+      rows_->block_filter().run_values().corrupt() || rows_->block_filter().keys().corrupt();
   return stats;
 }
 

@@ -139,7 +139,6 @@ class ColumnSearch {
   const query::Query query_;
   const std::unique_ptr<ColumnRows> rows_;
   std::uint64_t rows_examined_ = 0;
-  bool skipped_counts_ = false;
 };
 
 }  // namespace lignum::columns

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <numeric>
 #include <optional>
 #include <span>
@@ -30,8 +31,11 @@ std::uint64_t total_of(std::span<const CodeCount> counts) {
 }  // namespace
 
 Result<const RunCounts*> RunValues::counts_of(const Run& run) {
-  TRY(values_.load_dictionary());
-  TRY_ASSIGN(all, reader_.counts());
+  if (!counts_) {
+    const auto dictionary = values_.load_dictionary();
+    counts_ = dictionary ? reader_.counts() : std::unexpected(dictionary.error());
+  }
+  TRY_ASSIGN(all, Result<std::span<const RunCounts>>(*counts_));
   return &all[static_cast<std::size_t>(&run - reader_.head().runs.data())];
 }
 

@@ -30,6 +30,12 @@ class RunValues {
   // `run` is an element of Head::runs.
   [[nodiscard]] Result<const RunCounts*> counts_of(const Run& run);
 
+  // True if counts_of() could not read the counts. They are derived data, so a search can go on.
+  [[nodiscard]] bool corrupt() const {
+    return counts_ && !*counts_ &&
+           (counts_->error().code() == Errc::kCorrupt || counts_->error().code() == Errc::kIo);
+  }
+
   // Describes all records of a run.
   struct Found {
     // Where the first value of the name is. Its slot is null if no record has one.
@@ -52,6 +58,7 @@ class RunValues {
 
   const ColumnReader& reader_;
   BlockValues& values_;
+  std::optional<Result<std::span<const RunCounts>>> counts_;
   std::map<std::string, Columns, std::less<>> by_name_;
 };
 

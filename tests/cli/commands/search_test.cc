@@ -288,10 +288,14 @@ TEST_F(SearchTest, StatsSayWhyRowsLeftTheFastPath) {
   client_.search_work = {{.node = NodeId(1), .rows_scanned = 1200, .rows_rebuilt = 7},
                          {.node = NodeId(2), .rows_scanned = 5, .scan_reason = "it was slow"}};
   const std::string said = hint({"count", "app", "--stats"});
-  EXPECT_THAT(said, HasSubstr("node 1: 1,200 of these rows were scanned one by one, because they "
-                              "are not in columns yet\nnode 1: 7 of these rows were rebuilt"));
-  EXPECT_THAT(said,
-              HasSubstr("node 2: 5 of these rows were scanned one by one, because it was slow"));
+  EXPECT_THAT(
+      said,
+      HasSubstr("node 1: 1,200 of these rows were scanned one by one, some or all because they "
+                "are not in columns yet\nnode 1: a row was rebuilt from all its columns 7 times"));
+  EXPECT_THAT(
+      said,
+      HasSubstr(
+          "node 2: 5 of these rows were scanned one by one, some or all because it was slow"));
 }
 
 TEST_F(SearchTest, ShowsContextAroundMatches) {

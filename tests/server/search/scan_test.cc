@@ -253,6 +253,30 @@ TEST_F(ScanTest, VisitsEachBlockOnceAndNoSegmentOutsideItsRange) {
   EXPECT_EQ(stats.batches_read, 0U);
 }
 
+TEST_F(ScanTest, CountsTheRowsThatLeaveTheFastPath) {
+  append_to(0, std::vector(3, Made{.text = R"({"a":"red \\n apple"})"}));
+  EXPECT_EQ(count(R"("apple red")"), 0U);
+  EXPECT_EQ((std::vector{stats.rows_scanned, stats.rows_rebuilt}),
+            (std::vector<std::uint64_t>{3, 0}));
+  enable_compression();
+  append_to(0, std::vector(300, Made{.text = "other"}));
+  seal();
+  run_idle_jobs();
+  EXPECT_EQ(count(R"("apple red")"), 0U);
+  EXPECT_EQ((std::vector{stats.rows_scanned, stats.rows_rebuilt}),
+            (std::vector<std::uint64_t>{0, 3}));
+}
+
+TEST_F(ScanTest, SaysThatAStreamIsASmallPartOfItsBlock) {
+  append_to(0, {{.text = "word"}, {.text = "other"}});
+  append_to(1, std::vector(100, Made{.text = "word"}));
+  seal();
+  run_idle_jobs();
+  run_job(*query::Query::parse("word"), {}, {shards[0]});
+  EXPECT_EQ(stats.rows_scanned, 2U);
+  EXPECT_TRUE(stats.scan_reason.contains("small part")) << stats.scan_reason;
+}
+
 TEST_F(ScanTest, TemplateNumbersAreValidOnlyInTheirFile) {
   enable_compression();
   for (const bool is_first : {true, false}) {

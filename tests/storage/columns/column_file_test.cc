@@ -132,6 +132,71 @@ TEST(ColumnFile, CopyKeepsItsVersionAndItsRecords) {
   }
 }
 
+// As a shipper on Kubernetes sends them: all members follow from the pod.
+PlainSegment records_of_pods(std::size_t count, std::uint64_t pods) {
+  Random random(1);
+  std::vector<TestRecord> records(count);
+  for (TestRecord& record : records) {
+    const std::uint64_t pod = random.below(pods);
+    record.value = fmt::format(R"({{"id":"{}"}})", pod % 2);
+    record.headers = {
+        {.key = "a",
+         .value = fmt::format(R"({{"app":"a{}","host":"h{}","ip":"10.0.0.{}","pod":"p{}"}})",
+                              pod % 12, pod % 7, pod, pod)}};
+  }
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), records);
+  return builder.seal();
+}
+
+TEST(ColumnFile, SplittingAnObjectThatRepeatsDoesNotEnlargeTheFile) {
+  const PlainSegment segment = records_of_pods(10'000, 60);
+  ColumnWriterOptions options = default_options();
+  const std::uint64_t split = round_trip(segment, options)->header().body_bytes;
+  options.version = FileVersion::k1;
+  EXPECT_LE(split, round_trip(segment, options)->header().body_bytes);
+}
+
+TEST(ColumnFile, MappedCodesWithAWrongSourceAreCorrupt) {
+  const Payload original = Payload::copy_of(convert(records_of_pods(80, 4)));
+  // Mapped codes begin with 32, the column of the source, and its lowest code. These are zigzag
+  // numbers. Column 2 is mapped itself.
+  for (const auto& [position, value] : {std::pair(1U, 40), std::pair(1U, 2), std::pair(2U, 2)}) {
+    const auto edit = [&](std::vector<std::byte>& part) {
+      if (part[0] == std::byte{64}) part[position] = static_cast<std::byte>(2 * value);
+    };
+    const auto reader = must(open_bytes(fixture::FileForger(original, edit).forge()));
+    const auto block = must(reader->open_block(0));
+    const auto record = block->record(0);
+    ASSERT_FALSE(record) << position << ' ' << value;
+    EXPECT_TRUE(record.error().message().contains("of template codes")) << record.error().message();
+  }
+}
+
+TEST(ColumnFile, FilterReportsCorruptCountsAndOpensTheBlock) {
+  std::vector<std::byte> stored = convert(records_of_pods(80, 4));
+  const auto intact = must(open_bytes(stored));
+  stored[intact->header().body().position + intact->head().counts.position] ^= std::byte{1};
+  const auto reader = must(open_bytes(stored));
+  ColumnSearch search(reader, must(query::Query::parse("a.pod=p1")));
+  const ScopedRun run{.run = &reader->head().runs.front()};
+  EXPECT_FALSE(must(search.select({&run, 1})).rows.empty());
+  EXPECT_TRUE(search.stats().skipped_corruption);
+}
+
+TEST(ColumnFile, ForgedMappedCodesDoNotCrashTheReader) {
+  const Payload original = Payload::copy_of(convert(records_of_pods(80, 4)));
+  for (std::size_t target = 0, seen = 1; target < seen; target += kSanitized ? 7 : 1) {
+    seen = 0;
+    const auto edit = [&](std::vector<std::byte>& part) {
+      if (target >= seen && target - seen < part.size()) part[target - seen] ^= std::byte{2};
+      seen += part.size();
+    };
+    const auto reader = open_bytes(fixture::FileForger(original, edit).forge());
+    if (reader) fixture::exercise(*reader);
+  }
+}
+
 TEST(BlockKeys, EqualTheKeysOfAllRandomRecords) {
   for (std::uint64_t seed = 0; seed < 60; ++seed) {
     const PlainSegment segment = RandomRecords(seed).segment(150);

@@ -340,11 +340,20 @@ TEST(ColumnSearch, FieldsWhoseNamesAreIdsLeaveColumnsForOtherRecords) {
     maps[i].headers = {{.key = "stock", .value = fmt::format(R"({{"item{}":1}})", i)}};
   SegmentBuilder builder;
   builder.add_records(shard_number(0), maps);
-  builder.add_records(shard_number(1), std::vector<TestRecord>{{.value = R"({"a":1,"b":2})"}});
+  // In another stream, an escaped name keeps only its own object whole.
+  const std::vector<TestRecord> others = {
+      {.value = "", .headers = {{.key = "http", .value = R"({"\u00f6":1})"}}},
+      {.value = R"({"a":1,"b":2})",
+       .headers = {{.key = "stock", .value = R"({"new":1})"},
+                   {.key = "odd", .value = R"({"":1})"},
+                   {.key = "http", .value = R"({"ms":1})"}}}};
+  builder.add_records({.stream = StreamId(999), .shard = {}}, others);
   const auto reader = must(open_bytes(convert(builder.seal())));
   const Dictionary& dictionary = *must(reader->dictionary());
-  EXPECT_LT(dictionary.columns.size(), kColumnsMax);
-  EXPECT_EQ(dictionary.slots.back().name, "b");
+  EXPECT_LT(dictionary.columns.size(), 300U);
+  std::string names;
+  for (const Slot& slot : dictionary.slots_of(dictionary.shapes.back())) names += slot.name + ' ';
+  EXPECT_EQ(names, "stock.new stock odd http.ms http a b ");
 }
 
 // Requests in two shards: JSON in the first, text in the second.

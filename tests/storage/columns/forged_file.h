@@ -109,8 +109,8 @@ inline const std::vector<query::Pipeline>& sample_plans() {
 
 // Reads, searches and counts a file of any content. Any result is acceptable; a crash is not.
 inline void exercise(const std::shared_ptr<const ColumnReader>& reader) {
-  static const query::Query kQuery =
-      must(query::Query::parse("error OR *1* OR host=web1 OR status>=500 OR level:warn"));
+  static const query::Query kQuery = must(query::Query::parse(
+      R"(error OR *1* OR host=web1 OR status>=500 OR level:warn OR a.b=x OR _line=~"b.:2")"));
   std::vector<std::byte> bytes(std::min<std::uint64_t>(reader->head().segment_bytes, 1 << 20));
   CHECK(ColumnFile(reader).read_at(0, bytes) == bytes.size());
   CHECK(reader->check());
@@ -119,6 +119,11 @@ inline void exercise(const std::shared_ptr<const ColumnReader>& reader) {
     for (const auto& [block, parts] : runs_by_block(*reader)) (void)scan_block(search, parts, sink);
   };
   const query::Query& everything = sample_plans().front().filter();
+  for (const auto& [block, parts] : runs_by_block(*reader)) {
+    ColumnSearch search(reader, everything);
+    const auto found = search.select(parts);
+    if (found && !found->rows.empty()) (void)found->block->message_sizes(found->rows);
+  }
   scan(kQuery,
        query::CountSink({.interval = kSecond, .level = true, .field = "id", .of = "status"}));
   scan(everything, query::CountSink(CountBy{.field = "host"}));
