@@ -5,7 +5,6 @@
 #include <string.h>  // NOLINT(modernize-deprecated-headers): memmem is not in <cstring>.
 
 #include <algorithm>
-#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -57,11 +56,13 @@ bool may_change_words(std::string_view text) {
 // words around it, as \u0026 and \u00fc do.
 bool escape_may_hide_terms(std::string_view text) {
   constexpr std::size_t kEscapeBytes = 6;
-  std::uint16_t unit = 0;
-  if (text.size() < kEscapeBytes ||
-      std::from_chars(&text[2], text.data() + kEscapeBytes, unit, 16).ptr !=
-          text.data() + kEscapeBytes)
-    return false;
+  if (text.size() < kEscapeBytes) return false;
+  std::int32_t unit = 0;
+  for (const char c : text.substr(2, kEscapeBytes - 2)) {
+    const char digit = ascii_lower(c);
+    if (!is_hex_digit(digit)) return false;
+    unit = 16 * unit + (is_digit(digit) ? digit - '0' : digit - 'a' + 10);
+  }
   if (unit < 0x80)
     return query::is_word_character(static_cast<char>(unit)) || unit == '\\' || unit == '\x1b';
   // The two halves of a surrogate pair are in different variables, so the first one decides. Most

@@ -97,13 +97,27 @@ TEST(ColumnSearch, AgreesWithTheMatcherOnRandomQueries) {
   EXPECT_GT(queries_with_matches, seeds * 100);
 }
 
+struct TextCase {
+  std::string message;
+  std::string query;
+  bool matches = true;
+};
+
+void check_with_variables(const std::vector<TextCase>& cases) {
+  ColumnWriterOptions options = fixture::default_options();
+  options.dictionary.listed_values_max = 0;
+  for (const TextCase& each : cases) {
+    SegmentBuilder builder;
+    builder.add_records(shard_number(0), std::vector<TestRecord>{{.value = each.message}});
+    const PlainSegment segment = builder.seal();
+    SearchOracle oracle(segment, must(open_bytes(convert(segment, options))));
+    EXPECT_EQ(oracle.difference(must(Query::parse(each.query))), std::nullopt) << each.query;
+    EXPECT_EQ(oracle.matches(), each.matches ? 1U : 0U) << each.query;
+  }
+}
+
 TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
-  struct Case {
-    std::string message;
-    std::string query;
-    bool matches = true;
-  };
-  const std::vector<Case> cases = {
+  check_with_variables({
       {.message = "took 12ms", .query = "*2m*"},
       {.message = "got blk_-75123 from", .query = "blk_-75123"},
       {.message = "got blk_75 from", .query = "blk_", .matches = false},
@@ -144,6 +158,11 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = R"(CEF:0|a|b|1|2|c|3|cs1=CORP\\nina b cs2=x)", .query = R"(cs1="CORP\nina b")"},
       {.message = "a=1\n  f(x, a=7 )\na=2", .query = "a>5", .matches = false},
       {.message = "ОШИБКА 5", .query = "ошибка"},
+  });
+}
+
+TEST(ColumnSearch, FindsTextInEscapesMembersAndIds) {
+  check_with_variables({
       {.message = R"({"a":"x\u0026user_id=7"})", .query = "user_id"},
       {.message = R"({"a":"user\u005fid"})", .query = "user_id"},
       {.message = R"({"a":"M\u00fcller"})", .query = "müller"},
@@ -166,17 +185,7 @@ TEST(ColumnSearch, FindsTextAtTheEdgesOfVariables) {
       {.message = "id=4bf92f3577b34da6", .query = "~4bf92f3577b34da6"},
       {.message = "id=x4bf92f3577b34da6", .query = "~4bf92f3577b34da6"},
       {.message = "id=4bf92f3577b34da6a", .query = "~4bf92f3577b34da6"},
-  };
-  ColumnWriterOptions options = fixture::default_options();
-  options.dictionary.listed_values_max = 0;
-  for (const Case& each : cases) {
-    SegmentBuilder builder;
-    builder.add_records(shard_number(0), std::vector<TestRecord>{{.value = each.message}});
-    const PlainSegment segment = builder.seal();
-    SearchOracle oracle(segment, must(open_bytes(convert(segment, options))));
-    EXPECT_EQ(oracle.difference(must(Query::parse(each.query))), std::nullopt) << each.query;
-    EXPECT_EQ(oracle.matches(), each.matches ? 1U : 0U) << each.query;
-  }
+  });
 }
 
 TEST(ColumnSearch, LabelIsOnlyTheFirstOfSeveralMembers) {
