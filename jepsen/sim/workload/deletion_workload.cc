@@ -557,8 +557,10 @@ void DeletionWorkload::on_measured(ShardNumber shard, const net::CallResult& res
   if (!fits && world_.now() < *settle_by_) return;
   settle_by_.reset();
   if (!fits) {
-    return world_.violate(Verdict::kLiveness,
-                          fmt::format("{}: retention leaves more than {} bytes", name(), *limit_));
+    return world_.violate(
+        Verdict::kLiveness,
+        fmt::format("{}: retention leaves more than {} bytes: {} in {} of {} shards", name(),
+                    *limit_, bytes, sizes.size(), shards_));
   }
   // Offloaded records are deleted in whole sublists, so they count only toward the lower bound.
   for (const Size& size : sizes) bytes += size.offloaded_records * kEntryBytesMax;
