@@ -365,9 +365,9 @@ struct SearchWork {
   std::uint64_t blocks_skipped = 0;
   std::uint64_t bytes_decompressed = 0;
   std::uint64_t rows_examined = 0;
-  // Those of them that left the fast path: they were read one by one from their batches, or all
-  // their columns were decoded.
+  // Those of them that were read one by one from their batches.
   std::uint64_t rows_scanned = 0;
+  // How often a row was rebuilt from all its columns. Each condition may do that once.
   std::uint64_t rows_rebuilt = 0;
   // Why a block could not be used. If it is empty, the scanned rows were not in columns.
   std::string scan_reason = {};

@@ -30,8 +30,7 @@ namespace lignum::columns {
 // NOLINTNEXTLINE(performance-enum-size): a header may have any version.
 enum class FileVersion : std::uint32_t {
   k1 = 1,
-  // Since feature level 2. Shapes share slots, fields are split, and blocks have
-  // BlockInfo::id_bytes_max.
+  // Since feature level 2. docs/column_format.md lists what it adds.
   k2 = 2,
 };
 [[nodiscard]] constexpr FileVersion file_version_at(FeatureLevel level) {
