@@ -173,6 +173,30 @@ TEST(ColumnFile, MappedCodesWithAWrongSourceAreCorrupt) {
   }
 }
 
+// Release 1.0.0 cannot read them, so they would prevent a rollback.
+TEST(ColumnFile, OnlyVersion2HasMappedCodes) {
+  // The fields are not nested, so both versions have the same columns.
+  Random random(1);
+  std::vector<TestRecord> records(500);
+  for (TestRecord& record : records) {
+    const std::uint64_t pod = random.below(30);
+    record.headers = {{.key = "pod", .value = fmt::format("p{}", pod)},
+                      {.key = "host", .value = fmt::format("h{}", pod % 7)}};
+  }
+  SegmentBuilder builder;
+  builder.add_records(shard_number(0), records);
+  const PlainSegment segment = builder.seal();
+  for (const FileVersion version : {FileVersion::k1, FileVersion::k2}) {
+    ColumnWriterOptions options = default_options();
+    options.version = version;
+    bool mapped = false;
+    const auto inspect = [&](std::vector<std::byte>& part) { mapped |= part[0] == std::byte{64}; };
+    const Payload file = Payload::copy_of(convert(segment, options));
+    EXPECT_FALSE(fixture::FileForger(file, inspect).forge().empty());
+    EXPECT_EQ(mapped, version == FileVersion::k2);
+  }
+}
+
 TEST(ColumnFile, FilterReportsCorruptCountsAndOpensTheBlock) {
   std::vector<std::byte> stored = convert(records_of_pods(80, 4));
   const auto intact = must(open_bytes(stored));

@@ -165,6 +165,7 @@ TEST(ColumnSearch, FindsTextInEscapesMembersAndIds) {
   check_with_variables({
       {.message = R"({"a":"x\u0026user_id=7"})", .query = "user_id"},
       {.message = R"({"a":"user\u005fid"})", .query = "user_id"},
+      {.message = R"({"a":"user\u005Fid"})", .query = "user_id"},
       {.message = R"({"a":"M\u00fcller"})", .query = "müller"},
       {.message = R"({"a":"\u0041bc"})", .query = "abc"},
       {.message = R"({"a":"\ud835\udc00bc"})", .query = "abc"},
