@@ -157,6 +157,8 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     const ShardKey stored = net::stored_key(key, newest.number);
     const Shard* const state = group.state().find(stored);
     if (state == nullptr || state->successor) return std::nullopt;
+    // The single request refuses such a shard, even at its end.
+    if (group.history().is_ambiguous(stored)) return std::nullopt;
     return OpenSection{
         .stored = stored, .state = state, .compacted = state->compaction || is_compacted(*stream)};
   }
