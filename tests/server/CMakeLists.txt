@@ -65,6 +65,10 @@ lignum_test(server_tier_search_tests
   SOURCES group/tier_search_test.cc
   LIBRARIES lignum_kafka lignum_client lignum_peer lignum_restore lignum_sim fmt::fmt
   LABELS server stress)
+lignum_test(server_shard_matrix_tests
+  SOURCES group/shard_matrix_test.cc
+  LIBRARIES lignum_service lignum_client lignum_peer lignum_restore lignum_sim fmt::fmt
+  LABELS server)
 lignum_test(server_compaction_tests
   SOURCES state/compaction_test.cc group/compacted_log_reader_test.cc
   LIBRARIES lignum_group

@@ -182,8 +182,7 @@ class ReopenedShard : public ::testing::Test {
   static constexpr std::size_t kUnpurged = 4;
 
   void SetUp() override {
-    for (std::size_t i = 0; i < cluster.size(); ++i)
-      cluster.cell(i).feature_level = kFirstFeatureLevel;
+    for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).feature_level = level;
     cluster.cell(kPurged).purge_interval = kSecond;
     ASSERT_NO_FATAL_FAILURE(trial.serve());
     other = cluster.make_stream(create_request("other"), kData).value_or(0);
@@ -273,6 +272,7 @@ class ReopenedShard : public ::testing::Test {
         << "read up to " << response.read().next_offset();
   }
 
+  FeatureLevel level = kFirstFeatureLevel;
   LostQuorum trial{5};
   SimCluster& cluster = trial.cluster;
   std::uint64_t other = 0;

@@ -223,14 +223,6 @@ TEST_F(ReopenedShard, IsNotSearchedWithItsOldRecords) {
   expect_refused(call(kUnpurged, alone));
 }
 
-TEST_F(ReopenedShard, IsNotLookedUpAmongItsOldRecords) {
-  wire::Request request;
-  request.mutable_offsets()->set_stream(trial.stream);
-  request.mutable_offsets()->set_at_us(1);
-  EXPECT_TRUE(call(kPurged, request).offsets().has_offset());
-  expect_refused(call(kUnpurged, request));
-}
-
 TEST_F(ReopenedShard, IsNotDescribedAsHealthy) {
   wire::Request request;
   request.mutable_describe_stream()->set_name("app");

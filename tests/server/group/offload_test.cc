@@ -300,42 +300,6 @@ TEST_F(OffloadTest, RetentionKeepsPublishedRecordsThatTheLogLacks) {
   EXPECT_EQ(shard().local_start, Offset(101));
 }
 
-TEST_F(OffloadTest, FollowerThatLacksRecordsLeavesTheirLookupToTheLeader) {
-  serve(3);
-  append(10);
-  const WallTime among_freed = shard().last_append + kSecond;
-  append(90);
-  const std::size_t follower = (leader() + 1) % 3;
-  for (int i = 0; i < 3; ++i) {
-    ASSERT_TRUE(cluster->node(follower).host().router().on_group(GroupId(1), [&](DataGroup& group) {
-      group.replica().log().set_shard_start(key, Offset(90), group.replica().applied().index);
-      group.replica().checkpoint();
-    }));
-    append(1);
-  }
-  const auto find = [this](std::size_t node, WallTime time) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(key.stream.value());
-    request.mutable_offsets()->set_at_us(to_micros(time));
-    return code_of(clients->call(node, request));
-  };
-  EXPECT_EQ(find(follower, among_freed), Errc::kNotLeader);
-  EXPECT_EQ(find(leader(), among_freed), Errc{});
-  EXPECT_EQ(find(follower, shard().last_append), Errc{});
-
-  // A bulk request succeeds, but declines the shard.
-  const auto find_in_bulk = [this](std::size_t node, WallTime time) {
-    wire::Request request;
-    request.mutable_bulk()->set_group(1);
-    request.mutable_bulk()->add_shards()->set_stream(key.stream.value());
-    request.mutable_bulk()->mutable_offsets()->set_at_us(to_micros(time));
-    return clients->call(node, request).response.bulk().results().at(0);
-  };
-  EXPECT_EQ(find_in_bulk(follower, among_freed).outcome_case(), wire::BulkResult::OUTCOME_NOT_SET);
-  EXPECT_EQ(find_in_bulk(leader(), among_freed).offsets().offset(), 10U);
-  EXPECT_EQ(find_in_bulk(follower, shard().last_append).offsets().offset(), 102U);
-}
-
 TEST_F(OffloadTest, SizeLimitCountsOffloadedRecordsAndIsNotUndercut) {
   serve();
   set({.local_retention_ms = 0});
