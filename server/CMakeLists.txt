@@ -85,6 +85,7 @@ lignum_library(lignum_group
     group/meta/replica_allocator.cc
     group/meta/size_retention_messenger.cc
     group/meta/stream_deleter.cc
+    group/metadata_cache.cc
     group/router.cc
     group/size_retention_state.cc
     group/tier_cache.cc

@@ -107,7 +107,7 @@ class RoutingTable {
 
   [[nodiscard]] Epoch epoch() const { return epoch_; }
   // The level that the cluster has agreed on. A node may use it only once it has stored it; see
-  // server::Router::feature_level().
+  // server::MetadataCache::feature_level().
   [[nodiscard]] FeatureLevel feature_level() const { return feature_level_; }
   // Members of the cluster in ascending order; empty before the cluster is initialized.
   [[nodiscard]] std::span<const NodeRoute> nodes() const {

@@ -196,7 +196,7 @@ class AlertService::Impl {
 
 bool AlertService::Impl::should_evaluate() const {
   if (stopping_ || !store_.check_leader()) return false;
-  const auto rules = deps_.node.router.rules();
+  const auto rules = deps_.node.metadata.rules();
   return rules &&
          (!rules->rules.empty() || deps_.node.router.table()->find(kAlertsStream) != nullptr);
 }
@@ -237,7 +237,7 @@ void AlertService::Impl::wake() {
 }
 
 void AlertService::Impl::watch_evaluator() {
-  const auto rules = deps_.node.router.rules();
+  const auto rules = deps_.node.metadata.rules();
   if (!rules || !should_evaluate()) return;
   std::vector<Delivery> deliveries;
   std::uint64_t generation = 0;
@@ -267,7 +267,7 @@ StateBudget::Options AlertService::Impl::state_budget() const {
   return {.bytes_max = deps_.state_bytes_max,
           .memory_of = [this](const std::string& owner) { return records_.memory_of(owner); },
           .write_rate = [this](const std::string& owner) -> std::uint64_t {
-            const auto users = deps_.node.router.users();
+            const auto users = deps_.node.metadata.users();
             const auto user = users->find(owner);
             return user == users->end() ? 0 : user->second.write_rate;
           }};
@@ -471,7 +471,7 @@ Result<void> AlertService::Impl::send_request(OutboundRequest request,
 
 Result<void> AlertService::Impl::send_requests(const Delivery& delivery,
                                                const CompiledRule& compiled, const Send& send) {
-  TRY_ASSIGN(permitted, permitted_part(delivery, *deps_.node.router.users()));
+  TRY_ASSIGN(permitted, permitted_part(delivery, *deps_.node.metadata.users()));
   // The owner pays for expanding its templates. The delivery does not wait for the owner's quota,
   // because Alertmanager resolves the alerts that are not repeated in time.
   const std::string& name = delivery.notification.rule().owner();
@@ -550,7 +550,7 @@ AlertingStatus AlertService::Impl::status() const {
   AlertingStatus status{.evaluates = known.states != nullptr,
                         .deliveries = deliveries_,
                         .failed_deliveries = failed_deliveries_};
-  if (const auto rules = deps_.node.router.rules()) {
+  if (const auto rules = deps_.node.metadata.rules()) {
     for (const auto& [name, rule] : rules->rules) status.rules += rule->paused() ? 0 : 1;
   }
   if (!status.evaluates) return status;
@@ -561,7 +561,7 @@ AlertingStatus AlertService::Impl::status() const {
 }
 
 void AlertService::Impl::update_problems() {
-  const auto rules = should_evaluate() ? deps_.node.router.rules() : nullptr;
+  const auto rules = should_evaluate() ? deps_.node.metadata.rules() : nullptr;
   const EvaluatorStatus known = rules ? published() : EvaluatorStatus();
   auto failing = known.states ? rule_errors(*known.states) : std::map<std::string, std::string>();
   const MutexLock lock(mutex_);

@@ -168,7 +168,7 @@ std::size_t ClusterRecords::Owner::free_memory() {
 }
 
 Result<std::vector<std::string>> ClusterRecords::Owner::readable_streams() {
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const auto user = users->find(name_);
   if (!name_.empty() && user == users->end()) {
     return fail(Errc::kNotFound,

@@ -22,7 +22,6 @@
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/state_log.h"
 #include "server/group/requests.h"
-#include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/feature_level.h"
@@ -46,8 +45,8 @@ class ClusterStore final : public AlertStore {
       : node_(node), clients_(clients) {}
 
   Result<Bounds> open() override;
-  FeatureLevel feature_level() override { return node_.router.feature_level(); }
-  std::shared_ptr<const RuleSet> rules() override { return node_.router.rules(); }
+  FeatureLevel feature_level() override { return node_.metadata.feature_level(); }
+  std::shared_ptr<const RuleSet> rules() override { return node_.metadata.rules(); }
   Result<void> read(Bounds bounds, FunctionRef<void(std::string_view)> visit) override;
   Result<void> append(Offset expected, std::vector<Record> records) override;
 

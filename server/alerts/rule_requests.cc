@@ -39,6 +39,7 @@
 #include "server/alerts/scan.h"
 #include "server/audit/audit_log.h"  // IWYU pragma: keep
 #include "server/base/stream_validation.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/router.h"
 #include "server/process/outbound_http.h"
 #include "server/service/call.h"
@@ -107,8 +108,8 @@ class RuleRequest {
         name_(request_.name()),
         caller_(call.caller),
         audit_(call.audit),
-        users_(deps.node.router.users()),
-        rules_(deps.node.router.rules()),
+        users_(deps.node.metadata.users()),
+        rules_(deps.node.metadata.rules()),
         now_(deps.node.router.now().wall),
         principal_(*users_, deps.node.access, call.caller),
         user_(principal_.user()),
@@ -196,7 +197,7 @@ class RuleRequest {
   // reason.
   [[nodiscard]] EvaluatorStatus current_status() const {
     EvaluatorStatus status = deps_.status();
-    const auto stored = deps_.node.router.rules();
+    const auto stored = deps_.node.metadata.rules();
     for (const auto& [name, rule] : stored->rules) {
       const Result<void> allowed = check_receivers(*rule, *stored, *users_);
       if (!allowed) status.delivery_errors[name] = allowed.error().message();
@@ -274,7 +275,7 @@ class RuleRequest {
   [[nodiscard]] Result<void> check_rule_viewers(const schema::AlertRule& rule,
                                                 const schema::AlertRule* before) const {
     if (rule.viewers().empty()) return {};
-    TRY(deps_.node.router.require_feature_level(kDocumentsLevel, "the list of a rule's viewers"));
+    TRY(deps_.node.metadata.require_feature_level(kDocumentsLevel, "the list of a rule's viewers"));
     // `logctl apply` checks everything before it creates the roles.
     if (request_.action() == Action::CHECK_ONLY) return {};
     return check_viewers(rule.viewers(), before != nullptr ? before->viewers() : NameList(),
@@ -303,11 +304,11 @@ class RuleRequest {
 
   [[nodiscard]] Result<void> check_feature_level(const schema::AlertRule& rule) const {
     if (rule.expire_ms() != 0) {
-      TRY(deps_.node.router.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
+      TRY(deps_.node.metadata.require_feature_level(kRuleCoverageLevel, "the expiry of series"));
     }
     const std::string_view extension = extension_in(rule);
     if (extension.empty()) return {};
-    return deps_.node.router.require_feature_level(kAlertExtensionsLevel, extension);
+    return deps_.node.metadata.require_feature_level(kAlertExtensionsLevel, extension);
   }
 
   // The caller pays for compiling the templates, even if the change is then refused.
@@ -372,8 +373,8 @@ class RuleRequest {
       // of the threads that an administrator needs to delete rules.
       ClusterRecords::Owner owner(deps_.records, rule.owner(), deps_.check);
       TRY_ASSIGN(plan, RulePlan::compile(rule.query(), owner.memory()));
-      TRY(deps_.node.router.require_feature_level(plan->feature_level(),
-                                                  "the syntax of this query"));
+      TRY(deps_.node.metadata.require_feature_level(plan->feature_level(),
+                                                    "the syntax of this query"));
     }
     return std::move(rule);
   }
@@ -398,7 +399,7 @@ class RuleRequest {
     command.set_expected_changed_us(rule.changed_us());
     *command.mutable_put_rule() = rule;
     TRY(deps_.store.propose(std::move(command), own_name(), audit_));
-    const auto stored = deps_.node.router.rules();
+    const auto stored = deps_.node.metadata.rules();
     const auto found = stored->rules.find(name_);
     return rule_json(found == stored->rules.end() ? rule : *found->second, current_status(),
                      SIZE_MAX, now_);
@@ -519,8 +520,8 @@ class RuleRequest {
   }
 
   Result<std::string> change_restriction() {
-    TRY(deps_.node.router.require_feature_level(kAlertRestrictionsLevel,
-                                                "restricting alerts and receivers"));
+    TRY(deps_.node.metadata.require_feature_level(kAlertRestrictionsLevel,
+                                                  "restricting alerts and receivers"));
     const bool of_receiver = request_.action() == Action::RESTRICT_RECEIVER;
     const schema::AlertAllowList* before = rules_->owners.get();
     if (of_receiver) {
@@ -537,7 +538,7 @@ class RuleRequest {
     schema::RuleCommand command;
     *command.mutable_restriction() = restriction;
     TRY(deps_.store.propose(std::move(command), own_name(), audit_));
-    return excluded_rules_json(excluded_rules(restriction, *deps_.node.router.rules(), *users_));
+    return excluded_rules_json(excluded_rules(restriction, *deps_.node.metadata.rules(), *users_));
   }
 
   [[nodiscard]] Result<std::shared_ptr<const schema::AlertReceiver>> find_receiver() const {
@@ -558,8 +559,8 @@ class RuleRequest {
     TRY_ASSIGN(receiver, parse_receiver(name_, request_.json()));
     if (request_.action() == Action::SET_RECEIVER) receiver.clear_allowed();
     if (receiver.has_allowed()) {
-      TRY(deps_.node.router.require_feature_level(kAlertRestrictionsLevel,
-                                                  "restricting receivers"));
+      TRY(deps_.node.metadata.require_feature_level(kAlertRestrictionsLevel,
+                                                    "restricting receivers"));
     }
     if (request_.action() == Action::CHECK_RECEIVER) {
       const auto stored = find_receiver();
@@ -606,7 +607,7 @@ class RuleRequest {
   const std::string& name_;
   const Caller& caller_;
   const std::shared_ptr<AuditTicket> audit_;
-  const Router::UsersPtr users_;
+  const MetadataCache::UsersPtr users_;
   const std::shared_ptr<const RuleSet> rules_;
   const WallTime now_;
   const Principal principal_;

@@ -52,6 +52,7 @@
 #include "server/group/host/group_files.h"
 #include "server/group/host/group_host.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
 #include "server/http/authenticator.h"
@@ -275,7 +276,7 @@ void App::Impl::watch_directory() {
     links_->on_tick();
     watch_disk_size();
     if (const auto valid = check_token(); !valid) end(valid.error());
-    if (host_->router().knows_users()) warn_if_no_users();
+    if (host_->metadata().knows_users()) warn_if_no_users();
     if (++expiry_ticks_ % kTicksPerExpiryCheck == 1) remove_expired_users(host_->router());
     services_->audit->on_tick();
     services_->balancer->on_tick(*services_);
@@ -311,7 +312,7 @@ void App::Impl::watch_disk_size() {
 void App::Impl::warn_if_no_users() {
   if (std::exchange(checked_users_, true)) return;
   const AccessPolicy& access = services_->access;
-  if (access.reachable && !access.insecure && host_->router().users()->empty()) {
+  if (access.reachable && !access.insecure && host_->metadata().users()->empty()) {
     logging_.write(Severity::kWarn, first_user_line(settings_.options, server_->port()));
   }
 }
@@ -332,7 +333,7 @@ void App::Impl::watch_catch_up() {
 }
 
 Result<void> App::Impl::check_token() const {
-  if (host_->router().token_state() != TokenState::kRetired) return {};
+  if (host_->metadata().token_state() != TokenState::kRetired) return {};
   return fail(Errc::kInvalidArgument,
               fmt::format("the token of this node was rotated and cannot be used again: put the "
                           "cluster's current token into {}/{}. If it is lost, rotate again "
@@ -549,7 +550,7 @@ Result<void> App::Impl::open_groups(const Joined& joined) {
       .max_feature_level = options.max_feature_level,
       .on_unsupported_level = [this](const Error& why) { end(why); }});
   ledger_ = host_->disk_limit().ledger().get();
-  host_->router().set_cluster_token(token_file_->token());
+  host_->metadata().set_cluster_token(token_file_->token());
   // Recovering large logs can outlast a liveness probe. During a quick restart, the port stays
   // closed: clients and proxies try another node after a refused connection, but not after a 503.
   if (!options.peers.empty()) open_startup_http(std::chrono::seconds(5));
@@ -576,7 +577,7 @@ void App::Impl::open_tier(const SegmentStoreOptions& segments) {
       std::make_unique<BackupTierStore>(connect, host_->identity().cluster.text(),
                                         segments.column_cache),
       budgets().memory, budgets().memory.options().units / 4,
-      TierAccounting{.users = [this] { return host_->router().users(); },
+      TierAccounting{.users = [this] { return host_->metadata().users(); },
                      .thread_cpu_time = thread_cpu_time}));
 }
 
@@ -700,7 +701,7 @@ Result<void> App::Impl::start_groups() {
   boot_env_->on_wake(tick);
   boot_env_->post(tick);
   // The first requests may arrive before that tick.
-  host_->router().refresh_users();
+  host_->router().on_meta([](MetaGroup& meta) { meta.refresh_users(); });
   front_ends_->handler().open();
   return {};
 }

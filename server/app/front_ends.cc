@@ -28,7 +28,7 @@ namespace lignum::server {
 namespace {
 
 AccessLog::KeyOwner key_owner_of(const Router& router, const net::Login& login) {
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const User* const user = find_user(*users, login);
   if (user == nullptr) return {.user = login.user};
   if (!login.external_user.empty()) return {.user = user->name, .external = true};

@@ -482,7 +482,7 @@ DiskLimit::Size disk_limit_size(const DiskAmount& amount, std::uint64_t capacity
 void update_disk_limit(const Options& options, std::uint64_t capacity, GroupHost& host) {
   DiskLimit& limit = host.disk_limit();
   limit.ledger()->set_capacity(capacity);
-  const auto percent = disk_default_of(host.router().documents()->setting(kDiskDefaultSetting));
+  const auto percent = disk_default_of(host.metadata().documents()->setting(kDiskDefaultSetting));
   DiskLimit::Size size = disk_limit_size(
       options.disk_max.value_or(DiskAmount{.percent = percent.value_or(0)}), capacity);
   // A node refuses to start with too low a limit of its own. That of the cluster must not stop it.

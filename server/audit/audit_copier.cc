@@ -310,7 +310,7 @@ void AuditCopier::wake() {
 void AuditCopier::start(MetaGroup& meta) {
   pending_ = meta.audit().events().size();
   if (!meta.replica().admitting()) return warn_at_.reset();
-  if (meta.audit().last_event() == 0 || router_.is_forming() || !round_.expired() ||
+  if (meta.audit().last_event() == 0 || router_.metadata().is_forming() || !round_.expired() ||
       router_.now().monotonic < retry_at_) {
     return;
   }

@@ -134,7 +134,7 @@ void set_origin(const Router& router, const Caller& caller, wire::Request& reque
       request.has_watch()) {
     return;
   }
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   // A request that is passed on a second time keeps its origin.
   if (is_internal_client(*users, caller)) return;
   *request.mutable_origin() = origin_of_caller(*users, caller);
@@ -156,8 +156,8 @@ AuditLog::AuditLog(const Router& router, Options options)
       ids_(options_.seed) {}
 
 bool AuditLog::is_active() const {
-  return options_.enabled && (options_.without_users || !router_.users()->empty()) &&
-         !router_.is_forming();
+  return options_.enabled && (options_.without_users || !router_.metadata().users()->empty()) &&
+         !router_.metadata().is_forming();
 }
 
 std::string AuditLog::clean(std::string_view text, std::size_t bytes_max) const {
@@ -168,7 +168,7 @@ std::string AuditLog::clean(std::string_view text, std::size_t bytes_max) const 
 
 schema::AuditEvent AuditLog::event_of(const Caller& caller, const wire::Origin& origin,
                                       const AuditedChange& what) const {
-  const auto users = router_.users();
+  const auto users = router_.metadata().users();
   const bool relayed = !origin.protocol().empty() && is_internal_client(*users, caller);
   const wire::Origin client = relayed ? origin : origin_of_caller(*users, caller);
   schema::AuditEvent event;
@@ -194,7 +194,7 @@ schema::AuditEvent AuditLog::event_of(const Caller& caller, const wire::Origin& 
 std::uint64_t AuditLog::quota_rate(const std::string& account) const {
   if (account == Caller::kNode || account == Caller::kToken) return 0;
   // Administrators can delete every stream anyway, and so can all clients until there are users.
-  const auto users = router_.users();
+  const auto users = router_.metadata().users();
   const auto user = users->find(account);
   const bool is_admin = user != users->end() && user->second.may(Permission::kAdmin, {});
   return is_admin || users->empty() ? 0 : kQuotaRate;
@@ -233,7 +233,7 @@ std::shared_ptr<AuditTicket> AuditLog::begin(const Caller& caller, const wire::O
 Respond AuditLog::track_change(Call& call, const AuditedChange& change, Respond respond) {
   if (!options_.enabled) return respond;
   const std::string details =
-      change_details(call.request, change.detail, *router_.table(), *router_.users());
+      change_details(call.request, change.detail, *router_.table(), *router_.metadata().users());
   call.audit = begin(call.caller, call.request.origin(),
                      {.action = change.action, .name = change.name, .detail = details});
   if (call.request.users().has_log_in()) {
@@ -334,7 +334,7 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
                             MonotonicTime deadline, Reply<Done> reply) {
   const bool active = is_active();
   // A node that has just started may not know the first user yet. The leader decides then.
-  if (!active && (router_.knows_users() || router_.is_forming())) {
+  if (!active && (router_.metadata().knows_users() || router_.metadata().is_forming())) {
     ticket->state = TicketState::kHandedOver;
     return reply(Done{});
   }
@@ -377,7 +377,8 @@ void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> repl
   net::Call call = audit_call(batch);
   // There is one request for each change, so a user could otherwise use up the node's own share of
   // the connection to the leader.
-  if (const std::string& user = batch.events(0).user(); router_.users()->contains(user)) {
+  if (const std::string& user = batch.events(0).user();
+      router_.metadata().users()->contains(user)) {
     call.request.set_account(user);
   }
   call.done = [this, batch = std::move(batch),
@@ -408,7 +409,7 @@ void AuditLog::commit(schema::AuditEvent event, Duration limit, Reply<Done> repl
 
 Respond AuditLog::track_search(const Call& call, Respond respond) {
   // The front end has recorded the searches of an internal client.
-  if (!is_active() || is_internal_client(*router_.users(), call.caller)) return respond;
+  if (!is_active() || is_internal_client(*router_.metadata().users(), call.caller)) return respond;
   const auto& scanned = call.request.bulk().scan().streams();
   std::set<std::uint64_t> ids(scanned.begin(), scanned.end());
   for (const wire::BulkShard& shard : call.request.bulk().shards()) ids.insert(shard.stream());
@@ -469,7 +470,7 @@ void AuditLog::set_detail(AuditTicket& ticket, std::string_view detail) const {
 
 AuditLog::Sender AuditLog::sender_of(const Caller& caller) const {
   const bool known = (caller.has_token && caller.acts_for != Caller::kAnonymous) ||
-                     acting_user(*router_.users(), caller) != nullptr;
+                     acting_user(*router_.metadata().users(), caller) != nullptr;
   return known ? Sender::kAuthenticated : Sender::kUnauthenticated;
 }
 

@@ -532,7 +532,7 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
                        .table = table,
                        .client = std::move(client),
                        .cluster_key = node.info.cluster_key(),
-                       .feature_level = node.router.feature_level(),
+                       .feature_level = node.metadata.feature_level(),
                        .memory = node.budgets.memory});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
   for (const std::string& text : worker_->take_expiries()) {

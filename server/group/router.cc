@@ -9,7 +9,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -27,10 +26,9 @@
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/replica/node_fitness.h"
-#include "server/state/meta/document_table.h"
-#include "storage/format/feature_level.h"
 
 namespace lignum::server {
 
@@ -46,33 +44,20 @@ bool is_settled(const net::RoutingTable& table, ShardKey stored) {
 
 }  // namespace
 
-Router::Router() : fitness_(std::make_shared<NodeFitness>()) {}
+Router::Router(const MetadataCache& metadata)
+    : metadata_(metadata), fitness_(std::make_shared<NodeFitness>()) {}
+
+void Router::set_meta(HostedGroup* hosted_group) {
+  meta_ = hosted_group;
+  node_ = hosted_group->self().node;
+}
 
 Router::TablePtr Router::table() const {
   const MutexLock lock(mutex_);
   return table_;
 }
 
-Result<void> Router::check_can_tier(const net::StreamDefaults& defaults) const {
-  TRY(require_feature_level(kTieringLevel, "a local retention"));
-  if (defaults.has_backup_url) return {};
-  return fail(Errc::kInvalidArgument,
-              "a local retention (remote.storage.enable) moves old records to the backup location, "
-              "but there is none; set backup.url on every node");
-}
-
-Result<void> Router::require_feature_level(FeatureLevel level, std::string_view feature) const {
-  const FeatureLevel current = feature_level();
-  if (current >= level) return {};
-  return fail(Errc::kUnsupported,
-              fmt::format("{} needs feature level {}, but the cluster has {}; upgrade all nodes, "
-                          "then run 'logctl cluster finalize'",
-                          feature, level.value(), current.value()));
-}
-
 void Router::set_table(TablePtr table) {
-  forming_ = table->is_forming();
-  if (table->nodes().size() > 1) alone_ = false;
   const MutexLock lock(mutex_);
   std::erase_if(learned_, [&table](const auto& each) { return is_settled(*table, each.first); });
   has_learned_ = !learned_.empty();
@@ -92,27 +77,6 @@ std::optional<net::Section> Router::learned(ShardKey shard, std::uint32_t sectio
   const MutexLock lock(mutex_);
   const auto found = learned_.find(net::stored_key(shard, section));
   return found == learned_.end() ? std::nullopt : std::optional(found->second);
-}
-
-std::shared_ptr<const DocumentSet> Router::documents() const {
-  const MutexLock lock(mutex_);
-  return documents_ ? documents_ : std::make_shared<const DocumentSet>();
-}
-
-void Router::set_documents(std::shared_ptr<const DocumentSet> documents) {
-  const MutexLock lock(mutex_);
-  // The old ones are freed after the lock is released.
-  documents_.swap(documents);
-}
-
-std::shared_ptr<const RuleSet> Router::rules() const {
-  const MutexLock lock(mutex_);
-  return rules_;
-}
-
-void Router::set_rules(std::shared_ptr<const RuleSet> rules) {
-  const MutexLock lock(mutex_);
-  rules_ = std::move(rules);
 }
 
 std::vector<net::Section> Router::sections(const net::StreamRoute& stream,
@@ -140,55 +104,6 @@ void Router::send_request(net::Call call, Duration limit) const {
   net::CallResult result;
   result.error = Error(Errc::kUnavailable, "this node has no internal client to reach other nodes");
   call.done(std::move(result));
-}
-
-std::string Router::cluster_token() const {
-  const MutexLock lock(mutex_);
-  return cluster_token_;
-}
-
-void Router::set_cluster_token(const std::string& token) {
-  const MutexLock lock(mutex_);
-  cluster_token_ = token;
-}
-
-Router::UsersPtr Router::users() const {
-  const MutexLock lock(mutex_);
-  return users_;
-}
-
-void Router::set_users(UsersPtr users) {
-  const MutexLock lock(mutex_);
-  users_ = std::move(users);
-}
-
-bool Router::knows_users_within(Duration age) const {
-  return knows_users() && now().monotonic - users_confirmed_at_.load() <= age;
-}
-
-void Router::note_users_known(MonotonicTime requested_at) const {
-  const bool first = !knows_users();
-  users_confirmed_at_.store(std::max(requested_at, users_confirmed_at_.load()));
-  if (first && !fitness_->attracts_traffic()) fitness_->request_renewal();
-}
-
-void Router::refresh_users(Task confirmed) const {
-  static constexpr Duration kRefreshWithin = 10 * kSecond;
-  on_meta([this, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
-    const MonotonicTime requested = now().monotonic;
-    meta.when_current(requested + kRefreshWithin, [this, requested, then = std::move(confirmed)](
-                                                      const Result<void>& current) mutable {
-      if (!current) return;
-      note_users_known(requested);
-      then();
-    });
-  });
-}
-
-bool Router::may_report_key_use(MonotonicTime monotonic) const {
-  constexpr Duration kInterval = 50 * kMillisecond;
-  MonotonicTime next = next_key_note_.load();
-  return monotonic >= next && next_key_note_.compare_exchange_strong(next, monotonic + kInterval);
 }
 
 Router::HostedGroupsPtr Router::hosted_groups() const {
@@ -248,8 +163,10 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
                 .leader = other_replica_node(group)});
   }
   if (local_group->group() == nullptr) {
-    return refuse(halted_error(
-        {.node = node_, .group = group, .corruption = local_group->corruption(), .alone = alone_}));
+    return refuse(halted_error({.node = node_,
+                                .group = group,
+                                .corruption = local_group->corruption(),
+                                .alone = metadata_.alone()}));
   }
   // Use whichever Group is installed when the task runs.
   local_group->env().post([local_group, use = std::move(use)]() mutable {

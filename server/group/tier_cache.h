@@ -30,7 +30,7 @@ using TierObjectPtr = std::shared_ptr<const TierObject>;
 
 // What a TierCache needs to enforce the users' quotas. Both are called on any thread.
 struct TierAccounting {
-  // As Router::users(). Without it, nobody has a quota.
+  // As MetadataCache::users(). Without it, nobody has a quota.
   std::function<std::shared_ptr<const AccessTable>()> users{};
   // Returns the CPU time of the calling thread. Simulations have none.
   std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };

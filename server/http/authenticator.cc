@@ -204,7 +204,7 @@ Result<std::optional<ExternalIdentity>> Authenticator::proxied_identity(
   const auto names_user = [](const auto& header) { return header.first == "x-forwarded-user"; };
   const auto names = std::ranges::count_if(request.headers, names_user);
   if (login == nullptr || names == 0) return std::nullopt;
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const User* const proxy = find_key_owner(*users, *login);
   // Many proxies send these headers to every backend, so they mean nothing from other users.
   if (proxy == nullptr || !proxy->may(Permission::kImpersonate, {})) return std::nullopt;
@@ -241,7 +241,7 @@ Result<void> Authenticator::admit(Exchange& exchange, Permission permission) con
   const Caller& caller = exchange.caller();
   // The first test covers a change of the users since the check.
   const bool has_account = (admitted && permission != Permission::kNothing) || !requires_login() ||
-                           (acting_user(*node_.router.users(), caller) != nullptr &&
+                           (acting_user(*node_.metadata.users(), caller) != nullptr &&
                             !is_revoked(node_.router, *caller.login));
   using Direction = net::Account::Direction;
   exchange.set_account(
@@ -273,7 +273,7 @@ void Authenticator::confirm(const Exchange& exchange, Error refusal,
 }
 
 bool Authenticator::requires_login() const {
-  return !check_access(*node_.router.users(), node_.access, Caller(), Permission::kLogin, {});
+  return !check_access(*node_.metadata.users(), node_.access, Caller(), Permission::kLogin, {});
 }
 
 Result<void> Authenticator::check_head(Exchange& exchange, Permission permission) const {
@@ -290,7 +290,7 @@ Result<void> Authenticator::check_head(Exchange& exchange, Permission permission
     // This comes first, because a node that has just started learns here that users exist.
     TRY(check(exchange.caller(), requirement, Freshness::kCached));
   }
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   if (!is_public && users->empty() && !node_.access.insecure) TRY(check_proxy(request));
   // A browser stores credentials by host name, so a DNS rebinding page has none.
   const bool serves_anybody = users->empty() || node_.access.insecure;
@@ -338,7 +338,7 @@ Result<void> Authenticator::check_writer(const Request& request, const Caller& c
 }
 
 Result<void> Authenticator::check_any_stream(const Caller& caller, Permission permission) const {
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const User* const user = acting_user(*users, caller);
   const auto grants = [permission](const Rule& rule) {
     return rule.permission == permission || rule.permission == Permission::kAdmin;
@@ -371,13 +371,13 @@ Result<void> Authenticator::check(const Caller& caller, const Requirement& requi
     }
   }
   const bool unauthenticated = !checked && checked.error().code() == Errc::kUnauthenticated &&
-                               caller.login == nullptr && !router.users()->empty();
+                               caller.login == nullptr && !node_.metadata.users()->empty();
   if (unauthenticated) return fail(Errc::kUnauthenticated, kLoginWanted);
   return checked;
 }
 
 std::string Authenticator::user_of(const Caller& caller) const {
-  return name_to_act_for(*node_.router.users(), caller);
+  return name_to_act_for(*node_.metadata.users(), caller);
 }
 
 UnauthenticatedClients::ActiveRequest::ActiveRequest(UnauthenticatedClients& unauthenticated,

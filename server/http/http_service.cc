@@ -256,7 +256,7 @@ class HttpService::Impl final : public Application {
   void serve_caller(Exchange& exchange) {
     const Router& router = deps_.node.router;
     const auto& login = exchange.caller().login;
-    if (login) note_key_use(router, *router.users(), *login);
+    if (login) note_key_use(router, *router.metadata().users(), *login);
     const UnauthenticatedClients::ActiveRequest visit(deps_.unauthenticated,
                                                       login ? "" : exchange.caller().address);
     if (!retries_only_items(exchange.request()) && !is_within_rate(exchange)) return;
@@ -311,12 +311,12 @@ class HttpService::Impl final : public Application {
   ClusterState cluster_{clients_};
   ConsumerLags consumers_{deps_.node.router, clients_};
   // Shared with the request that refreshes it, which may outlive the service.
-  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>(
-      Readiness::Deps{.fitness = deps_.node.router.fitness(),
-                      .pending_catch_up = deps_.pending_catch_up,
-                      .serves_users = [&node = deps_.node] {
-                        return node.router.knows_users() && trusts_users(node.router, node.access);
-                      }});
+  const std::shared_ptr<Readiness> readiness_ = std::make_shared<Readiness>(Readiness::Deps{
+      .fitness = deps_.node.router.fitness(),
+      .pending_catch_up = deps_.pending_catch_up,
+      .serves_users = [&node = deps_.node] {
+        return node.metadata.knows_users() && trusts_users(node.router, node.access);
+      }});
   std::future<void> refreshed_;
   HttpServer server_;
   // The node continues without HTTP if it cannot start, and then still needs the clients.

@@ -84,7 +84,7 @@ std::optional<std::vector<StreamId>> match_subscription(
 
 std::uint64_t hash_of_permissions(const Exchange& exchange) {
   const Caller& caller = exchange.link().caller;
-  const auto users = exchange.router().users();
+  const auto users = exchange.router().metadata().users();
   std::string rules;
   if (const User* const user = acting_user(*users, caller)) {
     for (const Rule& rule : user->rules) {
@@ -169,7 +169,7 @@ HeartbeatParams heartbeat_params(Job<ConsumerGroupHeartbeat>& job) {
       .rack = std::move(request.rack),
       .client = caller.name,
       .host = caller.address.substr(0, caller.address.rfind(':')),
-      .user = acting_user_name(*job.router().users(), caller),
+      .user = acting_user_name(*job.router().metadata().users(), caller),
       .rebalance_ms = request.rebalance_ms < 0 ? std::nullopt : std::optional(request.rebalance_ms),
       .names = std::move(request.topics),
       .pattern = std::move(request.pattern),

@@ -426,7 +426,7 @@ void send_offset_deletion(Job<OffsetDelete>& job, ShardsByTopic requested) {
 
 void send_offset_commit(Job<OffsetCommit>& job, CommittedOffsets offsets) {
   MemberIdentity claim = claim_in(job.request);
-  claim.user = acting_user_name(*job.router().users(), job.link().caller);
+  claim.user = acting_user_name(*job.router().metadata().users(), job.link().caller);
   with_coordinator<void>(
       job, job.request.group,
       [claim = std::move(claim), offsets = std::move(offsets)](
@@ -553,7 +553,7 @@ void serve(Job<JoinGroup>& job) {
   JoinParams params{.member = {},
                     .protocol_type = request.protocol_type,
                     .closed = job.link().closed,
-                    .user = acting_user_name(*job.router().users(), caller)};
+                    .user = acting_user_name(*job.router().metadata().users(), caller)};
   schema::ConsumerMember& member = params.member;
   member.set_id(request.member);
   if (const auto instance = instance_in(request)) member.set_instance(*instance);

@@ -179,7 +179,7 @@ Checked<void> Exchange::check(const Requirement& requirement) const {
   const Caller& caller = link_->caller;
   const auto checked = check_requirement(router(), broker().node.access, caller, requirement);
   if (checked) {
-    if (caller.login) note_key_use(router(), *router().users(), *caller.login);
+    if (caller.login) note_key_use(router(), *router().metadata().users(), *caller.login);
     return {};
   }
   const Error& error = checked.error();
@@ -189,7 +189,7 @@ Checked<void> Exchange::check(const Requirement& requirement) const {
   }
   if (error.code() == Errc::kInvalidArgument)
     return kafka_error(Code::kInvalidTopic, error.message());
-  const bool unauthenticated = caller.login == nullptr && !router().users()->empty();
+  const bool unauthenticated = caller.login == nullptr && !router().metadata().users()->empty();
   std::string message = unauthenticated ? kLogInFirst : error.message();
   // The session creates an exchange only for a known API.
   const Api& api = *find_api(header_.key);
@@ -287,7 +287,7 @@ void Exchange::call_node(wire::Request request, Payload payload,
 void Exchange::call_cluster(net::Call call, Duration time_limit,
                             std::move_only_function<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
-    call.request.set_acts_for(name_to_act_for(*router().users(), link_->caller));
+    call.request.set_acts_for(name_to_act_for(*router().metadata().users(), link_->caller));
     call.request.set_account(link_->account);
     set_origin(router(), link_->caller, call.request);
   }

@@ -40,7 +40,7 @@ namespace {
 // The leader of the metadata group repeats this check, but a mere validation does not reach it.
 Checked<void> check_new_tiering(const Exchange& exchange, const net::ConfigChanges& changes) {
   const auto stream = update_stream({}, {.config = changes});
-  const auto allowed = exchange.router().check_can_tier(exchange.broker().defaults);
+  const auto allowed = exchange.router().metadata().check_can_tier(exchange.broker().defaults);
   if (!stream || !is_tiered(*stream) || allowed) return {};
   return kafka_error(Code::kInvalidConfig, allowed.error().message());
 }
@@ -105,9 +105,10 @@ Checked<net::StreamRoute> planned_stream(const Exchange& exchange,
   TRY_ASSIGN(changes, changes_in(topic.settings));
   TRY(check_new_tiering(exchange, changes));
   settings.config = std::move(changes);
-  settings = with_defaults(with_policies(settings, *exchange.router().documents()->policies,
-                                         topic.name, exchange.broker().defaults),
-                           exchange.broker().defaults, false);
+  settings =
+      with_defaults(with_policies(settings, *exchange.router().metadata().documents()->policies,
+                                  topic.name, exchange.broker().defaults),
+                    exchange.broker().defaults, false);
   auto stream = update_stream(
       {.id = {}, .name = topic.name, .shards = std::vector<GroupId>(settings.shards.value_or(1))},
       settings);
@@ -125,8 +126,8 @@ net::StreamDefaults topic_defaults(const Exchange& exchange, const net::StreamRo
   net::StreamSettings unset;
   if (holds_state) unset.config.emplace(kCleanupPolicy, "compact,delete");
   net::StreamDefaults defaults = exchange.broker().defaults;
-  const net::StreamSettings policy =
-      with_policies(unset, *exchange.router().documents()->policies, stream.name, defaults);
+  const net::StreamSettings policy = with_policies(
+      unset, *exchange.router().metadata().documents()->policies, stream.name, defaults);
   defaults.retention_ms = policy.retention_ms.value_or(defaults.retention_ms);
   defaults.retention_bytes = policy.retention_bytes.value_or(defaults.retention_bytes);
   if (policy.local_retention_ms) defaults.local_retention_ms = policy.local_retention_ms;

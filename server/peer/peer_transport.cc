@@ -23,6 +23,7 @@
 #include "server/base/env.h"
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/router.h"
 #include "server/peer/address_book.h"
 #include "server/peer/inbound_session.h"
@@ -66,7 +67,7 @@ PeerTransport::PeerTransport(const Deps& deps)
            .address = deps.address,
            .start = deps.start.number,
            .boot_id = deps.start.boot_id,
-           .max_feature_level = host_.router().max_feature_level(),
+           .max_feature_level = host_.metadata().max_feature_level(),
            .zone = deps.zone}),
       access_(deps.access),
       tls_(deps.tls),
@@ -154,18 +155,18 @@ wire::Request PeerTransport::hello(NodeId to) const {
 void PeerTransport::review_token() {
   // The grace period protects the last nodes of a rolling restart.
   constexpr Duration kGrace = 30 * kSecond;
-  Router& router = host_.router();
+  MetadataCache& metadata = host_.metadata();
   const std::vector<net::NodeRoute> members = members_of(host_);
   // The first node that restarts with a new token also sees other keys everywhere.
-  const bool suspect =
-      router.token_state() == TokenState::kCurrent && !router.knows_users_within(kGrace);
+  const bool suspect = metadata.token_state() == TokenState::kCurrent &&
+                       !metadata.knows_users_within(kGrace, host_.router().now().monotonic);
   {
     const MutexLock lock(mutex_);
     std::size_t differing = 0;
     for (const net::NodeRoute& member : members)
       differing += other_keys_.count(member.replica.node);
     const bool missed = suspect && 2 * differing > members.size();
-    if (router.set_missed_rotation(missed) || !missed) return;
+    if (metadata.set_missed_rotation(missed) || !missed) return;
   }
   report_(
       "most nodes of the cluster have a different token, so this node no longer accepts its own. "
@@ -183,7 +184,7 @@ Result<std::shared_ptr<const net::TlsClient>> PeerTransport::protection(const Di
   }
   // A single-machine cluster without users skips encryption, which would only cost time. A peer
   // that already knows of users demands proof of the token.
-  const bool open_machine = to.loopback && !access_.reachable && host_.router().users()->empty();
+  const bool open_machine = to.loopback && !access_.reachable && host_.metadata().users()->empty();
   if (open_machine && !to.wants_proof) return nullptr;
   // A member that lost its data has created a new cluster there. It exits when it learns of this
   // one.
@@ -192,9 +193,9 @@ Result<std::shared_ptr<const net::TlsClient>> PeerTransport::protection(const Di
 }
 
 Result<void> PeerTransport::admit(const net::ConnectionInfo& info) const {
-  if (info.has_token && !host_.router().rejects_token()) return {};
+  if (info.has_token && !host_.metadata().rejects_token()) return {};
   // Allow a single-machine trial cluster without users.
-  if (info.local && !access_.reachable && host_.router().users()->empty()) return {};
+  if (info.local && !access_.reachable && host_.metadata().users()->empty()) return {};
   return fail(Errc::kUnauthenticated,
               "the node did not authenticate with the cluster's current token");
 }

@@ -85,7 +85,7 @@ class PeerTransport {
   // Sends a message to another node; it may be lost. Must be called on the reactor with the index
   // `reactor`. Sets the message's feature level.
   void send(std::size_t reactor, net::PeerMessage& message) {
-    message.feature_level = host_.router().feature_level();
+    message.feature_level = host_.metadata().feature_level();
     peers_.send(reactor, message);
   }
   // Returns the factory of sessions. A session handles one connection that another node has opened

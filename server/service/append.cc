@@ -95,9 +95,10 @@ Result<Payload> with_edited_records(Bytes batch, const auto& edit) {
 // records lose their origins below kRecordOriginLevel, because a producer does not know the level.
 Result<BatchSummary> validate_and_adjust(const Router& router, Call& call) {
   TRY_ASSIGN(summary, validate_batch(call.payload.bytes()));
-  const bool needs_edit = call.from_kafka ? summary.event_time_min <= kNoTimestamp
-                                          : router.feature_level() < kRecordOriginLevel &&
-                                                has_origins(call.payload.bytes()).value_or(false);
+  const bool needs_edit = call.from_kafka
+                              ? summary.event_time_min <= kNoTimestamp
+                              : router.metadata().feature_level() < kRecordOriginLevel &&
+                                    has_origins(call.payload.bytes()).value_or(false);
   if (!needs_edit) return summary;
   const auto edit = [&call, now = to_millis(router.now().wall)](RecordInput& record) {
     if (call.from_kafka) {
@@ -142,7 +143,7 @@ Result<void> check_compactable(const net::StreamRoute& stream, Bytes batch,
 Result<void> charge_to_group(const ServiceContext& context, const Call& call, GroupId group,
                              Respond& respond) {
   if (net::is_client_account(net::account_of(call.request)) ||
-      !is_internal_client(*context.router.users(), call.caller)) {
+      !is_internal_client(*context.metadata.users(), call.caller)) {
     return {};
   }
   const net::Budget& pool = context.batched_appends;

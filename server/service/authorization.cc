@@ -52,7 +52,7 @@ Result<Requirement> stream_requirement(Permission permission, const wire::Reques
 }
 
 Result<void> check_token(const Router& router, const Caller& caller) {
-  if (!caller.has_token || !router.rejects_token()) return {};
+  if (!caller.has_token || !router.metadata().rejects_token()) return {};
   // The users of an internal client are not at fault, and may try another node.
   return fail(caller.acts_for_others ? Errc::kUnavailable : Errc::kUnauthenticated,
               "the cluster's token was rotated, and this node still has the old one; copy the file "
@@ -118,7 +118,7 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
   if (users.empty()) {
     // The checkpoint of a node that has just started may predate the first user. The node must not
     // serve streams to all local clients in that state.
-    if (requirement.permission == Permission::kLogin || router.knows_users()) return {};
+    if (requirement.permission == Permission::kLogin || router.metadata().knows_users()) return {};
     return fail(Errc::kUnavailable, "this node has not loaded the users yet; retry");
   }
   const bool anonymous = caller.login == nullptr && !caller.acts_for_others;
@@ -128,7 +128,7 @@ Result<void> check_current(const Router& router, const AccessPolicy& policy,
       fmt::format(
           "this node serves no users, because it has not reached a quorum of the metadata group {} "
           "and may have missed a revocation (access.max_staleness); retry, or use another node",
-          router.knows_users() ? "for too long" : "since its start"));
+          router.metadata().knows_users() ? "for too long" : "since its start"));
 }
 
 // Ids can be guessed, so a refusal does not name a stream on which the user has no permission at
@@ -190,27 +190,28 @@ Requirement consumers_requirement(const std::string& name) {
 
 bool trusts_users(const Router& router, const AccessPolicy& policy) {
   // Without other nodes, the users cannot change elsewhere.
-  if (!policy.staleness_max || (router.alone() && router.knows_users())) return true;
-  return router.knows_users_within(*policy.staleness_max);
+  if (!policy.staleness_max || (router.metadata().alone() && router.metadata().knows_users()))
+    return true;
+  return router.metadata().knows_users_within(*policy.staleness_max, router.now().monotonic);
 }
 
 bool is_revoked(const Router& router, const net::Login& login) {
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const std::optional<WallTime> expires = expiry_of(*users, login);
   if (expires && router.now().wall >= *expires) return true;
   const User* const user = find_user(*users, login);
-  return router.knows_users() && (user == nullptr || has_lost_all_roles(user));
+  return router.metadata().knows_users() && (user == nullptr || has_lost_all_roles(user));
 }
 
 bool requires_login(const Router& router, const AccessPolicy& policy) {
-  return !policy.insecure && (policy.reachable || !router.users()->empty());
+  return !policy.insecure && (policy.reachable || !router.metadata().users()->empty());
 }
 
 std::string account_name(const Router& router, const Caller& caller) {
   if (caller.acts_for_others) return caller.acts_for;
   if (caller.has_token) return Caller::kNode;
   if (caller.login != nullptr) {
-    const auto users = router.users();
+    const auto users = router.metadata().users();
     if (const User* const user = find_user(*users, *caller.login)) return user->name;
   }
   return caller.address.substr(0, caller.address.rfind(':'));
@@ -221,7 +222,7 @@ net::Identity identify(const Router& router, const AccessPolicy& policy, const C
   if (caller.has_token) {
     return {.kind = caller.acts_for_others ? Kind::kInternal : Kind::kToken, .name = Caller::kNode};
   }
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   if (const User* const user = caller.login ? find_user(*users, *caller.login) : nullptr) {
     return {.kind = Kind::kUser, .name = user->name};
   }
@@ -238,7 +239,7 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
   const UserKey* const key = user == nullptr ? nullptr : find_key(*user, login);
   const Now now = router.now();
   const bool due = key != nullptr && now.wall - key->used >= kKeyUseStep;
-  if (!due || !router.may_report_key_use(now.monotonic)) return;
+  if (!due || !router.metadata().may_report_key_use(now.monotonic)) return;
   router.on_meta([name = user->name, number = key->number](MetaGroup& meta) {
     meta.note_key_use(name, number);
   });
@@ -327,7 +328,7 @@ Result<Requirement> requirement_of(const wire::Request& request, const net::Rout
 
 Result<void> check_requirement(const Router& router, const AccessPolicy& policy,
                                const Caller& caller, const Requirement& requirement) {
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   TRY(check_current(router, policy, *users, caller, requirement));
   return check_permission(*users, policy, caller, requirement);
 }
@@ -336,7 +337,7 @@ Result<void> check_may_tier(const Router& router, const AccessPolicy& policy, co
                             const net::StreamSettings& settings) {
   const auto table = router.table();
   if (!requests_tiering(settings) ||
-      check_access(*router.users(), policy, caller, Permission::kAdmin, {}) ||
+      check_access(*router.metadata().users(), policy, caller, Permission::kAdmin, {}) ||
       std::ranges::any_of(table->streams(),
                           [](const auto* stream) { return is_tiered(*stream); })) {
     return {};
@@ -348,7 +349,7 @@ Result<void> check_may_tier(const Router& router, const AccessPolicy& policy, co
 
 Result<void> check_request(const Router& router, const AccessPolicy& policy, const Caller& caller,
                            const wire::Request& request) {
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const auto table = router.table();
   auto requirement = requirement_of(request, *table);
   // Without users, internal clients may have no token.
@@ -397,7 +398,7 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
   // never loses all of them.
   const bool unauthenticated = refusal.code() == Errc::kUnauthenticated &&
                                caller.login == nullptr && caller.acts_for.empty() &&
-                               !router.users()->empty();
+                               !router.metadata().users()->empty();
   if (unauthenticated || !check_token(router, caller))
     return decided(std::unexpected(std::move(refusal)));
   if (router.hosted_group(kMetaGroup)->group() == nullptr) {
@@ -406,19 +407,17 @@ void confirm_refusal(const Router& router, const Caller& caller, Error refusal,
   // The client may have waited for records until its deadline.
   const MonotonicTime requested = router.now().monotonic;
   const MonotonicTime until = std::max(deadline, requested + kConfirm);
-  const bool stale = refusal.code() == Errc::kUnavailable && !router.users()->empty();
-  auto confirmed = [&router, requested, stale, refusal = std::move(refusal),
-                    check = std::move(check),
+  const bool stale = refusal.code() == Errc::kUnavailable && !router.metadata().users()->empty();
+  auto confirmed = [stale, refusal = std::move(refusal), check = std::move(check),
                     decided = std::move(decided)](const Result<void>& current) mutable {
-    if (current) router.note_users_known(requested);
     if (current) return decided(check());
     if (stale) return decided(std::unexpected(std::move(refusal)));
     decided(fail(Errc::kUnavailable, fmt::format("the metadata group cannot confirm permissions "
                                                  "now, so only holders of the token are served: {}",
                                                  current.error().message())));
   };
-  router.on_meta([until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
-    meta.when_current(until, std::move(confirmed));
+  router.on_meta([requested, until, confirmed = std::move(confirmed)](MetaGroup& meta) mutable {
+    meta.confirm_users(requested, until, std::move(confirmed));
   });
 }
 
@@ -463,7 +462,7 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
 
 StreamFilter visible_streams(const Router& router, const AccessPolicy& policy, const Caller& caller,
                              Permission permission) {
-  auto users = router.users();
+  auto users = router.metadata().users();
   if (check_access(*users, policy, caller, Permission::kAdmin, {})) {
     return [](std::string_view) { return true; };
   }

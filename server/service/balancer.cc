@@ -55,8 +55,8 @@ void propose_move(MetaGroup& meta, const net::StreamRoute& stream, ShardNumber s
 }
 
 void accept_disk_limit(const ClusterLoad& load, const Router& router, MetaGroup& meta) {
-  const auto limit = load.disk_limit_to_accept(router.accepted_disk_limit());
-  if (!limit || router.feature_level() < kAcceptedLimitLevel) return;
+  const auto limit = load.disk_limit_to_accept(router.metadata().accepted_disk_limit());
+  if (!limit || router.metadata().feature_level() < kAcceptedLimitLevel) return;
   schema::MetaCommand command;
   command.set_accept_disk_limit(*limit);
   // If it fails, the next measurement decides again.

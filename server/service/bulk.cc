@@ -67,7 +67,7 @@ constexpr std::size_t kBulkPayloadBytesMax = std::size_t{8} << 20;
 
 // A checksum of the caller's rules. It is the same on all nodes that know the same rules.
 std::uint32_t access_version(const ServiceContext& context, const Caller& caller) {
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const bool is_admin =
       check_access(*users, context.access, caller, Permission::kAdmin, {}).has_value();
   // A deletion ends the access to a stream, but leaves no trace in its groups.

@@ -96,7 +96,7 @@ Result<const net::StreamRoute*> find_stream(const Router& router, const net::Rou
     if (include_deleted || !stream->is_deleted()) return stream;
     return fail(Errc::kNotFound, fmt::format("no stream has the id {}", shard.stream.value()));
   }
-  if (table.too_old_for(shard.stream) && !router.alone()) {
+  if (table.too_old_for(shard.stream) && !router.metadata().alone()) {
     return fail(Errc::kUnavailable, fmt::format("stream {} is not known on this node yet; retry",
                                                 shard.stream.value()));
   }
@@ -108,9 +108,9 @@ Result<const net::StreamRoute*> find_stream(const Router& router, const net::Rou
 }
 
 Result<void> check_producer(const Router& router, ProducerId producer) {
-  const ProducerId end = router.producers_end();
+  const ProducerId end = router.metadata().producers_end();
   if (producer < end || is_content_id(producer)) return {};
-  if (router.alone()) {
+  if (router.metadata().alone()) {
     return fail(
         Errc::kUnknownProducer,
         fmt::format("producer {} does not exist, only ids below {} do; request a producer id",

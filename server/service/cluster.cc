@@ -109,9 +109,9 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
   if (call.request.resolve().has_producer())
     request.set_producer(call.request.resolve().producer());
   // A node that does not know the producer may also have missed a growth before its allocation.
-  const bool confirms =
-      call.request.resolve().linearizable() ||
-      (request.has_producer() && ProducerId(request.producer()) >= router.producers_end());
+  const bool confirms = call.request.resolve().linearizable() ||
+                        (request.has_producer() &&
+                         ProducerId(request.producer()) >= router.metadata().producers_end());
   const auto table = router.table();
   const bool all = std::ranges::all_of(
       request.names(), [&](const std::string& name) { return table->find(name) != nullptr; });
@@ -266,7 +266,7 @@ void serve_cordon_node(const Router& router, const Call& call, Respond respond) 
       call.audit, [&router, request = call.request.cordon_node(), deadline = call.deadline,
                    respond = std::move(respond)](MetaGroup& meta) mutable {
         if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
-        const auto allowed = router.require_feature_level(kCordonsLevel, "a cordon");
+        const auto allowed = router.metadata().require_feature_level(kCordonsLevel, "a cordon");
         if (!allowed) return respond(failure(allowed.error()));
         schema::MetaCommand command;
         command.mutable_set_cordoned()->set_node(request.node());

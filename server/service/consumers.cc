@@ -383,7 +383,7 @@ void serve_cursor_commit(const ServiceContext& context, const Call& call,
   const auto sent = context.router.on_group(
       home.group,
       [key = home.key, commit = CursorCommit(request, *table), account = call.account.name,
-       user = acting_user_name(*context.router.users(), call.caller), table,
+       user = acting_user_name(*context.metadata.users(), call.caller), table,
        back](DataGroup& group) mutable {
         commit_in_group(group, key, std::move(commit), std::move(user), account, table, back);
       });
@@ -407,7 +407,7 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
            VisibleNames{.group = visible_streams(context.router, context.access, call.caller,
                                                  Permission::kGroup),
                         .stream = visible_streams(context.router, context.access, call.caller)},
-       user = acting_user_name(*context.router.users(), call.caller), table = std::move(table),
+       user = acting_user_name(*context.metadata.users(), call.caller), table = std::move(table),
        back](DataGroup& group) {
         const auto callback = [&group, back](CoordinatorResult<void> decision) {
           (*back)(reply_to_decision(decision, group));

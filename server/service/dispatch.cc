@@ -45,7 +45,7 @@ namespace {
 // A forming cluster may be a second one that will never serve, so even its claim that a stream does
 // not exist could be wrong.
 Result<void> check_formed(const Router& router, const wire::Request& request) {
-  if (!router.is_forming()) return {};
+  if (!router.metadata().is_forming()) return {};
   if (request.has_routing() || request.has_cluster() || request.has_stat() || request.has_join() ||
       request.has_set_log_level()) {
     return {};
@@ -72,7 +72,7 @@ Respond with_search_stats(const ServiceContext& context, const Call& call, Respo
   // Streams share Bloom filters and dictionaries, so the work of a search reveals whether a word
   // occurs in the other streams of a segment, including the audit log.
   const bool is_allowed =
-      check_access(*context.router.users(), context.access, call.caller, Permission::kAdmin, {})
+      check_access(*context.metadata.users(), context.access, call.caller, Permission::kAdmin, {})
           .has_value();
   return
       [is_allowed, search = call.search, respond = std::move(respond)](ServiceReply reply) mutable {
@@ -172,7 +172,7 @@ void serve(const ServiceContext& context, Call&& call, Respond respond) {
   if (auto referral = redirect_read(context.router, call.request))
     return respond(*std::move(referral));
   const FeatureLevel needed(call.request.min_feature_level());
-  if (const FeatureLevel supported = context.router.max_feature_level(); needed > supported) {
+  if (const FeatureLevel supported = context.metadata.max_feature_level(); needed > supported) {
     return respond(failure(
         Error(Errc::kUnsupported,
               fmt::format("the request needs feature level {}, but node {} supports only up to {}; "
@@ -207,11 +207,11 @@ bool reveals_content(const wire::Request& request) {
 Respond checked_again(const ServiceContext& context, const Call& call, Respond respond) {
   auto requested = std::make_shared<const Call>(Call{
       .request = call.request, .payload = {}, .deadline = call.deadline, .caller = call.caller});
-  return [&context, requested = std::move(requested), users = context.router.users(),
+  return [&context, requested = std::move(requested), users = context.metadata.users(),
           respond = std::move(respond)](ServiceReply reply) mutable {
     const Router& router = context.router;
     const auto& login = requested->caller.login;
-    const bool unchanged = router.users() == users && !router.rejects_token() &&
+    const bool unchanged = context.metadata.users() == users && !context.metadata.rejects_token() &&
                            !(login && is_revoked(router, *login)) &&
                            (users->empty() || trusts_users(router, context.access));
     if (reply.response.has_failure() || unchanged) return respond(std::move(reply));
@@ -232,7 +232,7 @@ Respond checked_again(const ServiceContext& context, const Call& call, Respond r
 // Clients stay with a node that is unavailable. But if its users have expired it may be isolated,
 // and kNotLeader makes them try the others.
 ServiceReply reply_to_refusal(const ServiceContext& context, const Error& refusal) {
-  const bool expired = refusal.code() == Errc::kUnavailable && !context.router.users()->empty() &&
+  const bool expired = refusal.code() == Errc::kUnavailable && !context.metadata.users()->empty() &&
                        !trusts_users(context.router, context.access);
   return failure(expired ? Error(Errc::kNotLeader, refusal.message()) : refusal);
 }
@@ -273,7 +273,7 @@ void serve_safely(const ServiceContext& context, Call&& call,
 // An internal request is charged to the client for which a node has sent it.
 std::string account_name_of(const Router& router, const Call& call) {
   const std::string& named = net::account_of(call.request);
-  if (!named.empty() && is_internal_client(*router.users(), call.caller)) return named;
+  if (!named.empty() && is_internal_client(*router.metadata().users(), call.caller)) return named;
   return account_name(router, call.caller);
 }
 

@@ -16,6 +16,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/router.h"
 #include "server/service/balancer.h"
 #include "server/service/call.h"
@@ -30,6 +31,8 @@ class NodeIngestRules;
 struct ServiceContext {
   // Gives access to the routing table and to the Raft groups on this node.
   const Router& router;
+  // The users, the feature level and the other cluster metadata.
+  const MetadataCache& metadata = router.metadata();
   NodeInfo info;
   // Returns the host:port at which clients reach a node, or nothing if it is unknown. Called for
   // each request, because the node's own port may be known only after the server listens. Called on

@@ -66,7 +66,7 @@ Result<DocumentDecision> decide_documents(const ServiceContext& context, const C
   const wire::DocumentsRequest& request = call.request.documents();
   if (request.action() != wire::DocumentsRequest::LIST &&
       request.action() != wire::DocumentsRequest::GET) {
-    TRY(router.require_feature_level(
+    TRY(context.metadata.require_feature_level(
         kDocumentsLevel, "storing policies, searches, ingest rules, sets and settings"));
   }
   const std::string account = search_account(context, call);
@@ -81,9 +81,9 @@ Result<DocumentDecision> decide_documents(const ServiceContext& context, const C
       decide_document_request({.request = request,
                                .caller = call.caller,
                                .access = context.access,
-                               .users = *router.users(),
-                               .rules = *router.rules(),
-                               .documents = *router.documents(),
+                               .users = *context.metadata.users(),
+                               .rules = *context.metadata.rules(),
+                               .documents = *context.metadata.documents(),
                                .now = router.now().wall,
                                .check_query = [&](const schema::Document& document) {
                                  return check_document_query(context, account, document);
@@ -119,7 +119,7 @@ void commit_document(const ServiceContext& context, const Call& call,
                       respond =
                           std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
     if (!outcome) return respond(failure(outcome.error()));
-    const auto documents = router.documents();
+    const auto documents = router.metadata().documents();
     const schema::Document* const stored = documents->find(kind, id);
     respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
   };

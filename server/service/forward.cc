@@ -27,8 +27,8 @@ namespace lignum::server {
 namespace {
 
 std::string forwarded_user(const ServiceContext& context, const Caller& caller) {
-  if (is_internal_client(*context.router.users(), caller)) return caller.acts_for;
-  return caller.has_token ? Caller::kNode : name_to_act_for(*context.router.users(), caller);
+  if (is_internal_client(*context.metadata.users(), caller)) return caller.acts_for;
+  return caller.has_token ? Caller::kNode : name_to_act_for(*context.metadata.users(), caller);
 }
 
 bool is_member_address(const ServiceContext& context, const std::string& address) {

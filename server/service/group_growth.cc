@@ -90,7 +90,7 @@ std::optional<NodeProblem> GroupGrowth::on_load(const ServiceContext& context,
   // An idle node on its own is a trial, or the first of a cluster whose other machines are unknown.
   if (nodes.size() < kReplicasPerGroup && !busy) return std::nullopt;
   // Until the upgrade is final, the nodes may return to a version that plans memory for 8 groups.
-  if (context.router.feature_level() < kGroupGrowthLevel) return std::nullopt;
+  if (context.metadata.feature_level() < kGroupGrowthLevel) return std::nullopt;
   const std::string reason = fmt::format("{} groups suit the cluster's nodes and cores", wanted);
   if (fixed) {
     if (wanted < 2 * std::max<std::size_t>(groups, policy.step)) return std::nullopt;

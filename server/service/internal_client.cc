@@ -19,8 +19,8 @@ namespace lignum::server {
 
 ClientOptions InternalClients::options() const {
   const bool serves_all = !node_.access.reachable || node_.access.insecure;
-  const bool plain = serves_all && node_.router.users()->empty();
-  const std::string token = plain ? "" : node_.router.cluster_token();
+  const bool plain = serves_all && node_.metadata.users()->empty();
+  const std::string token = plain ? "" : node_.metadata.cluster_token();
   return {.endpoints = {endpoint_},
           .token = token,
           // Remotely reachable nodes refuse such a client unless they run with --insecure.

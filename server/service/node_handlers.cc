@@ -132,7 +132,7 @@ const char* use_of(const net::Account& account) {
 void encode_pools(const ServiceContext& context, const Call& call, wire::StatReply& reply) {
   constexpr std::size_t kAccountsMax = 5;
   const net::Budgets& budgets = context.budgets;
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   // Without users, the accounts are addresses, and every client is an administrator.
   const Permission needed = users->empty() ? Permission::kAdmin : Permission::kChangeUsers;
   const bool sees_all = check_access(*users, context.access, call.caller, needed, {}).has_value();
@@ -378,8 +378,8 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   encode_node(context.info, reply);
   encode_problems(context, call.caller, reply);
   encode_pools(context, call, reply);
-  reply.set_feature_level(router.feature_level().value());
-  reply.set_max_feature_level(router.max_feature_level().value());
+  reply.set_feature_level(context.metadata.feature_level().value());
+  reply.set_max_feature_level(context.metadata.max_feature_level().value());
   reply.set_evicted_records(router.trimmed().records(TrimCause::Kind::kDiskLimit));
   reply.set_appended_records(router.appended().records.load());
   reply.set_appended_bytes(router.appended().bytes.load());

@@ -10,6 +10,7 @@
 #include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
+#include "server/group/meta/meta_group.h"
 #include "server/service/authorization.h"
 #include "server/service/dispatch.h"
 #include "server/state/meta/document_table.h"
@@ -23,12 +24,12 @@ namespace {
 // The confirmation of the users covers all cluster metadata.
 bool trusts_ingest_rules(const ServiceContext& node) {
   // A node also learns a new feature level from the messages of its data groups.
-  if (node.router.feature_level() < kDocumentsLevel) return true;
+  if (node.metadata.feature_level() < kDocumentsLevel) return true;
   // The checkpoint from which the node has started may predate rules that it has already run.
-  if (!node.router.knows_users()) return false;
+  if (!node.metadata.knows_users()) return false;
   // As with the first user, a node that is cut off may miss the first rule. Otherwise a cluster
   // that never has one would depend on group 0 for its writes.
-  return trusts_users(node.router, node.access) || node.router.documents()->ingest_rules->empty();
+  return trusts_users(node.router, node.access) || node.metadata.documents()->ingest_rules->empty();
 }
 
 }  // namespace
@@ -37,7 +38,7 @@ Result<std::shared_ptr<const ingest::IngestRules>> NodeIngestRules::current(
     const ServiceContext& node, std::chrono::milliseconds wait) {
   constexpr std::chrono::milliseconds kPollEvery{10};
   for (std::chrono::milliseconds waited{0}; !trusts_ingest_rules(node); waited += kPollEvery) {
-    if (waited.count() == 0) node.router.refresh_users();
+    if (waited.count() == 0) node.router.on_meta([](MetaGroup& meta) { meta.refresh_users(); });
     if (waited >= wait) {
       return fail(Errc::kUnavailable,
                   "this node has not reached a quorum of the metadata group, and may have missed "
@@ -52,7 +53,7 @@ Result<std::shared_ptr<const ingest::IngestRules>> NodeIngestRules::current(
 
 Result<void> NodeIngestRules::update(const ServiceContext& node) {
   // Read under the lock, so that an older copy never replaces a newer one.
-  std::shared_ptr<const Documents> source = node.router.documents()->ingest_rules;
+  std::shared_ptr<const Documents> source = node.metadata.documents()->ingest_rules;
   if (source == source_) return {};
   std::vector<ingest::IngestRule> definitions;
   Counts counts;

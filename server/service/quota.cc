@@ -51,7 +51,7 @@ ServiceReply retry_after(Duration wait, std::string_view reason) {
 
 Duration admit_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
                      std::uint64_t bytes, Duration wait_max) {
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const User* const user = users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr || rate_of(*user, flow) == 0) return Duration::zero();
   return context.rates->admit(user->name, flow, rate_of(*user, flow), bytes,
@@ -97,7 +97,7 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
 
 void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow,
                   std::uint64_t bytes) {
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const User* const user = bytes == 0 || users->empty() ? nullptr : acting_user(*users, caller);
   if (user == nullptr) return;
   context.rates->charge(user->name, flow, rate_of(*user, flow), bytes,
@@ -106,7 +106,7 @@ void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow
 
 Result<void> charge_forwarded_append(const ServiceContext& context, const Call& call) {
   if (!call.request.has_append() || call.caller.acts_for_others) return {};
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const User* const user = users->empty() ? nullptr : acting_user(*users, call.caller);
   // The leader decompresses the batch again, so only users with a quota pay for this.
   if (user == nullptr || user->write_rate == 0) return {};
@@ -127,7 +127,7 @@ void charge_read(const ServiceContext& context, const Caller& caller,
 std::string search_account(const ServiceContext& context, const Call& call) {
   constexpr std::size_t kAccountBytesMax = 256;
   // Without users, nodes have no login and every client has full access.
-  const bool trusted = call.caller.has_token || context.router.users()->empty();
+  const bool trusted = call.caller.has_token || context.metadata.users()->empty();
   const std::string& named = call.request.account();
   if (trusted && !named.empty()) return cut_text(named, kAccountBytesMax);
   return account_name(context.router, call.caller);
@@ -135,7 +135,7 @@ std::string search_account(const ServiceContext& context, const Call& call) {
 
 Duration charge_search_cpu(const ServiceContext& context, const std::string& account,
                            Duration cpu_time) {
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const auto user = users->find(account);
   if (user == users->end()) return Duration::zero();
   const std::uint64_t rate = user->second.search_cpu * RateLimits::kCpuUsPerPercent;
@@ -160,7 +160,7 @@ std::optional<ServiceReply> enforce_quota(const ServiceContext& context, const C
     return retry_after(wait, "this user has used up its --search-cpu on this node");
   }
   if (!call.request.has_init_producer()) return std::nullopt;
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const User* const user = acting_user(*users, call.caller);
   if (user == nullptr) return std::nullopt;
   const Duration wait = context.rates->admit(user->name, Flow::kProducerIds, kProducerIdsPerSecond,

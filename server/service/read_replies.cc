@@ -219,7 +219,8 @@ ServiceReply encode(const Router& router, const Group& group, const GroupStatePa
   // The metadata reaches a level before the node does.
   const auto table = router.table();
   reply.set_feature_level(
-      std::max(router.feature_level(), table ? table->feature_level() : FeatureLevel()).value());
+      std::max(router.metadata().feature_level(), table ? table->feature_level() : FeatureLevel())
+          .value());
   reply.set_cluster_key(cluster_key);
   reply.set_has_compacted_shards(has_compacted_shards(router, page.state));
   reply.set_has_tiered_streams(needs_tier(router, group));
@@ -332,7 +333,8 @@ std::uint64_t newly_lost(const TierTable& tier, const schema::PublishBundles& co
 void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Respond>& back) {
   const wire::ReadGroupRequest& request = call.request.read_group();
   // The backup has seen the level in the metadata, so this node is about to reach it.
-  if (const auto level = router.require_feature_level(kTieringLevel, "tiered storage"); !level)
+  if (const auto level = router.metadata().require_feature_level(kTieringLevel, "tiered storage");
+      !level)
     return (*back)(failure(Error(Errc::kUnavailable, level.error().message())));
   const Bytes bytes = request.publish().empty() ? call.payload.bytes()
                                                 : std::as_bytes(std::span(request.publish()));

@@ -80,7 +80,8 @@ Result<void> RemovalMonitor::on_tick(std::span<const NodeId> peers) {
   if (table == nullptr || std::ranges::any_of(replies_, is_open)) return {};
   // This node is a member. It forgets any evidence to the contrary, because the recovery from a
   // lost quorum can undo a removal.
-  if (!table->is_former_member(self_) && node_.router.knows_users_within(kOutOfContact)) {
+  if (!table->is_former_member(self_) &&
+      node_.metadata.knows_users_within(kOutOfContact, node_.router.now().monotonic)) {
     replies_.clear();
     members_.reset();
     pending_.clear();

@@ -110,7 +110,7 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
   CreateStreamRequest request{.name = wanted.name(),
                               .settings = net::settings_of(wanted),
                               .deadline = call.deadline,
-                              .creator = acting_user_name(*router.users(), call.caller),
+                              .creator = acting_user_name(*router.metadata().users(), call.caller),
                               .for_logs = wanted.for_logs(),
                               .for_pushes = wanted.for_pushes(),
                               .from_kafka = wanted.from_kafka()};

@@ -23,6 +23,7 @@
 #include "server/access/external_identity.h"
 #include "server/base/stream_validation.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/call.h"
@@ -165,7 +166,7 @@ Result<std::string> new_key(const ServiceContext& context, const wire::UsersRequ
   if (!request.has_key()) return context.info.make_user_key();
   TRY(net::check_chosen_key(request.key()));
   // HTTP clients present only the key, so it must identify one user.
-  const auto users = context.router.users();
+  const auto users = context.metadata.users();
   const User* const owner = users->find_by_key(net::hash_key(request.key()));
   if (owner == nullptr || owner->name == user) return request.key();
   return fail(Errc::kInvalidArgument,
@@ -180,7 +181,7 @@ Result<Change> role_change(const wire::UsersRequest& request, const Router& rout
   const bool adds = request.has_add_role();
   TRY_ASSIGN(role, decode_user(adds ? request.add_role() : request.set_role(), UserKind::kRole));
   if (std::ranges::any_of(role.matches, &RoleMatch::is_domain)) {
-    TRY(router.require_feature_level(kSsoExtensionsLevel, "a match of a domain"));
+    TRY(router.metadata().require_feature_level(kSsoExtensionsLevel, "a match of a domain"));
   }
   return Change{.command = adds ? encode_add_role(role) : encode_set_role(role), .user = role.name};
 }
@@ -193,7 +194,8 @@ Result<Change> provider_change(const wire::UsersRequest& request, const Router& 
   const wire::Provider& given =
       request.has_add_provider() ? request.add_provider() : request.set_provider();
   if (!given.client_auth().empty() || !given.device_client_id().empty()) {
-    TRY(router.require_feature_level(kSsoExtensionsLevel, "--client-auth or --device-client-id"));
+    TRY(router.metadata().require_feature_level(kSsoExtensionsLevel,
+                                                "--client-auth or --device-client-id"));
   }
   if (request.has_add_provider()) {
     TRY_ASSIGN(provider, decode_provider(given, {}));
@@ -201,7 +203,7 @@ Result<Change> provider_change(const wire::UsersRequest& request, const Router& 
   }
   const std::string& name = given.name();
   TRY(check_name("provider", name));
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const auto before = users->providers().find(name);
   if (before == users->providers().end()) {
     return fail(Errc::kNotFound, fmt::format("there is no provider '{}'", name));
@@ -234,8 +236,8 @@ Result<Change> login_change(const wire::ExternalLogin& login, const ServiceConte
     identity.claims.push_back({.name = claim.name(), .value = claim.value()});
   }
   std::ranges::sort(identity.claims);
-  const auto users = context.router.users();
-  if (context.router.feature_level() >= kSsoExtensionsLevel) {
+  const auto users = context.metadata.users();
+  if (context.metadata.feature_level() >= kSsoExtensionsLevel) {
     identity.issued = wall_time(login.issued_us());
     // A person's claims have just come from the provider, so they are the newest whatever its clock
     // says. With an equal time, the token that has set the stored claims could restore them.
@@ -323,7 +325,7 @@ Result<Change> change_of(const ServiceContext& context, const Call& call) {
     case Body::kLogIn:
       return login_change(request.log_in(), context);
     case Body::kLogOut:
-      return logout_change(call, *context.router.users());
+      return logout_change(call, *context.metadata.users());
     case Body::CHANGE_NOT_SET:
       break;
   }
@@ -336,7 +338,7 @@ ServiceReply list_of(const ServiceContext& context, const Caller& caller,
   const std::string& after = request.after();
   ServiceReply result;
   wire::UsersReply& reply = *result.response.mutable_users();
-  const auto table = context.router.users();
+  const auto table = context.metadata.users();
   const AccessTable& users = *table;
   const auto all = check_access(users, context.access, caller, Permission::kChangeUsers, {});
   if (!all) {
@@ -404,7 +406,7 @@ void propose_user_change(const ServiceContext& context, const Call& call, Respon
     meta.change_users(std::move(command), deadline,
                       [change = std::move(change), cluster_key = std::move(cluster_key),
                        respond = std::move(respond)](
-                          const std::expected<Router::UsersPtr, Refusal>& users) mutable {
+                          const std::expected<MetadataCache::UsersPtr, Refusal>& users) mutable {
                         if (!users) return respond(failure(users.error()));
                         ServiceReply result;
                         wire::UsersReply& reply = *result.response.mutable_users();
@@ -445,13 +447,13 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
 
 void remove_expired_users(const Router& router) {
   const WallTime now = router.now().wall;
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const auto is_due = [now](const auto& entry) { return has_expired_state(entry.second, now); };
   if (std::ranges::none_of(*users, is_due)) return;
   // A follower refuses the command, and the next call repeats one that has failed.
   router.on_meta([now, deadline = router.now().monotonic + kDefaultDeadline](MetaGroup& meta) {
     meta.change_users(encode_remove_expired(now), deadline,
-                      [](const std::expected<Router::UsersPtr, Refusal>& /*users*/) {});
+                      [](const std::expected<MetadataCache::UsersPtr, Refusal>& /*users*/) {});
   });
 }
 

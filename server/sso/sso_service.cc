@@ -153,7 +153,7 @@ void SsoService::on_tick() {
   }
   // Every tick compares all signers, because a verification that began before a change of the
   // provider can add one afterwards.
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   std::set<std::shared_ptr<OidcClient>> due;
   for (const auto& [signer, trusted_until] : signers) {
     const auto found = users->providers().find(signer.provider);
@@ -242,7 +242,7 @@ void SsoService::submit_login(const Caller& caller, Job job) {
 }
 
 std::shared_ptr<OidcClient> SsoService::client_of(const std::shared_ptr<const Provider>& provider) {
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const MutexLock lock(mutex_);
   std::erase_if(clients_,
                 [&](const auto& each) { return !users->providers().contains(each.first); });
@@ -266,7 +266,7 @@ std::shared_ptr<OidcClient> SsoService::client_of(const std::shared_ptr<const Pr
 }
 
 Result<std::shared_ptr<OidcClient>> SsoService::login_client(std::string_view provider) {
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const auto found = users->providers().find(provider);
   if (found != users->providers().end() && !found->second->client_id.empty()) {
     return client_of(found->second);
@@ -280,7 +280,7 @@ Respond SsoService::warn_if_forbidden(const Call& call, Respond respond) {
   if (!sets_provider || is_for_another_node(node_, call)) return respond;
   return [this, name = std::string(net::subject_of(request)), caller = call.caller,
           respond = std::move(respond)](ServiceReply reply) mutable {
-    const auto users = node_.router.users();
+    const auto users = node_.metadata.users();
     const auto found = users->providers().find(name);
     // JWTs are verified without a request if the provider has its keys.
     if (reply.response.has_failure() || found == users->providers().end() ||
@@ -302,7 +302,7 @@ Respond SsoService::warn_if_forbidden(const Call& call, Respond respond) {
 }
 
 SsoService::LoginPtr SsoService::find_cached(const net::KeyHash& key) {
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const Now now = node_.router.now();
   const MutexLock lock(mutex_);
   const auto found = cache_.find(key);
@@ -326,10 +326,10 @@ SsoService::LoginPtr SsoService::find_proxied(const ExternalIdentity& identity) 
 
 void SsoService::verify_jwt(const Caller& caller, std::string token, Verified done) {
   if (LoginPtr login = find_jwt(token)) return done(std::move(login));
-  if (!node_.router.knows_users()) {
+  if (!node_.metadata.knows_users()) {
     return done(fail(Errc::kUnavailable, "this node has not loaded the users yet; retry"));
   }
-  if (node_.router.users()->providers().empty()) {
+  if (node_.metadata.users()->providers().empty()) {
     return done(fail(Errc::kUnauthenticated,
                      "this cluster accepts no JWTs; an administrator can add a provider with: "
                      "logctl sso add"));
@@ -346,7 +346,7 @@ Result<SsoService::LoginPtr> SsoService::verify_now(const std::string& token) {
   // A client often opens several connections at once.
   if (LoginPtr login = find_jwt(token)) return login;
   TRY_ASSIGN(jwt, Jwt::parse(token));
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   for (const auto& [name, provider] : users->providers()) {
     if (provider->audience.empty() || string_member(jwt.claims, "iss") != provider->issuer ||
         !member_contains(jwt.claims, "aud", provider->audience)) {
@@ -374,7 +374,7 @@ void SsoService::admit_proxied(const Caller& caller, ExternalIdentity identity, 
 Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
                                                        const VerifiedIdentity& verified) {
   const Now now = node_.router.now();
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const User* const user = users->find_external(verified.identity);
   ExternalIdentity expected = expected_identity(*users, verified.identity);
   const bool is_stored = user != nullptr && !expected.claims.empty() &&
@@ -384,7 +384,7 @@ Result<SsoService::LoginPtr> SsoService::register_user(const net::KeyHash& key,
   if (!is_stored || now.wall - user->last_login >= kLastLoginStep) {
     TRY_ASSIGN(reply, store_user(verified, /*wants_key=*/false));
     login.external_user = reply.users(0).name();
-    expected = expected_identity(*node_.router.users(), verified.identity);
+    expected = expected_identity(*node_.metadata.users(), verified.identity);
   }
   if (!verified.issuer.empty()) {
     login.jwt_expires = verified.expires;
@@ -411,7 +411,7 @@ Result<Session> SsoService::open_session(const VerifiedIdentity& verified) {
 Result<wire::UsersReply> SsoService::store_user(const VerifiedIdentity& verified, bool wants_key) {
   // All claims may not fit into a request, so this node selects them, and needs the current roles.
   TRY(await_current_users());
-  const auto users = node_.router.users();
+  const auto users = node_.metadata.users();
   const auto claims = claims_to_store(*users, verified);
   const bool superseded = !wants_key && is_superseded(*users, verified.identity);
   if (!claims) {

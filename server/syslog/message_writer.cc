@@ -119,7 +119,7 @@ std::string sender_address(const Message& message) {
 // With a write quota, a round of all writers takes about a second of it, so that no sender waits
 // long for its turn.
 std::size_t round_bytes(const Router& router, const Caller& caller, std::size_t writers) {
-  const auto users = router.users();
+  const auto users = router.metadata().users();
   const User* const user = acting_user(*users, caller);
   return user != nullptr && user->write_rate > 0
              ? std::max<std::size_t>(user->write_rate / writers, 1)

@@ -69,7 +69,7 @@ class SimCluster {
     // Most tests are not about permissions.
     nodes_[i]->has_token = true;
     nodes_[i]->world.on_send([this, &host = nodes_[i]->host()](net::PeerMessage message) {
-      message.feature_level = host.router().feature_level();
+      message.feature_level = host.metadata().feature_level();
       enqueue(message);
     });
     return nodes_[i]->start();

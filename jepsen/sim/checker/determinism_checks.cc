@@ -115,7 +115,7 @@ std::uint64_t digest_sessions(const server::ShardState& state) {
 std::uint64_t digest_metadata(const server::Router& router) {
   Digest digest;
   const auto table = router.table();
-  digest.add(router.producers_end().value());
+  digest.add(router.metadata().producers_end().value());
   digest.add(table->epoch().value());
   digest.add(table->next_stream().value());
   for (const GroupId group : table->groups()) digest.add(std::uint64_t{group.value()});
@@ -134,7 +134,7 @@ std::uint64_t digest_metadata(const server::Router& router) {
       digest.add(moved.plan ? moved.plan->since : WallTime());
     }
   }
-  for (const auto& [name, user] : *router.users()) {
+  for (const auto& [name, user] : *router.metadata().users()) {
     digest.add(std::string_view(name));
     for (const server::Rule& rule : user.rules) {
       digest.add(static_cast<std::uint64_t>(rule.permission));

@@ -526,7 +526,7 @@ void SimNode::set_pace(const DiskLatency& pace) {
 
 void SimNode::send(net::PeerMessage message) {
   if (server::GroupHost* const running = host())
-    message.feature_level = running->router().feature_level();
+    message.feature_level = running->metadata().feature_level();
   // The checkers compare the message with what is on the disk.
   const auto scope = storage::ReadScope::simulate(/*serving_reactor=*/false);
   watcher_.on_send(*this, message);

@@ -473,7 +473,7 @@ void LifecycleScenario::wipe_stuck_node() {
   for (SimNode* node : nodes_) {
     if (!is_responsive(*node) || node->disk().free_bytes() > 4 * plan_.segments.free_bytes_min)
       continue;
-    if (node->host()->router().feature_level() > kFirstFeatureLevel) continue;
+    if (node->host()->metadata().feature_level() > kFirstFeatureLevel) continue;
     for (const server::Replica* replica : node->host()->replicas()) {
       const Index applied = replica->applied().index;
       if (applied == Index() || replica->status().received == Index()) continue;

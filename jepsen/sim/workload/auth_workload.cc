@@ -22,6 +22,7 @@
 #include "server/access/caller.h"
 #include "server/group/host/group_host.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -104,7 +105,7 @@ AuthWorkload::PendingRequest AuthWorkload::draw_request() {
 
 void AuthWorkload::send_request(SimNode& node) {
   auto pending = std::make_shared<PendingRequest>(draw_request());
-  pending->users = node.host()->router().users();
+  pending->users = node.host()->metadata().users();
   pending->change = change_;
   const server::Caller caller{.encrypted = true,
                               .login = std::make_shared<const net::Login>(net::Login{
@@ -123,7 +124,7 @@ bool AuthWorkload::allows(const server::AccessTable& users, Permission permissio
 void AuthWorkload::verify(SimNode& node, const PendingRequest& pending,
                           const server::ServiceReply& service_reply) {
   if (node.host() == nullptr) return;
-  const auto users = node.host()->router().users();
+  const auto users = node.host()->metadata().users();
   const Errc code = static_cast<Errc>(service_reply.response.failure().code());
   const bool refused = code == Errc::kPermissionDenied || code == Errc::kUnauthenticated;
   // A change may have been allowed when it began.
@@ -150,7 +151,7 @@ Payload AuthWorkload::next_command(const std::vector<server::Rule>& rules) const
   server::AccessTable known;
   for (SimNode* node : nodes_) {
     if (!is_responsive(*node)) continue;
-    const auto users = node->host()->router().users();
+    const auto users = node->host()->metadata().users();
     for (const auto& [name, user] : *users) known.put(user);
   }
   if (known.empty()) {
@@ -172,7 +173,8 @@ void AuthWorkload::change(const std::vector<server::Rule>& rules) {
   const std::uint64_t number = ++change_;
   const MonotonicTime deadline = (*leader)->clocks().monotonic + kChangeWithin;
   const auto changed =
-      [this, number, rules](const std::expected<server::Router::UsersPtr, server::Refusal>& users) {
+      [this, number,
+       rules](const std::expected<server::MetadataCache::UsersPtr, server::Refusal>& users) {
         // The reply to an earlier attempt says nothing about what came after it.
         if (!users || number != change_ || !(*users)->contains(kTenantName)) return;
         ++world_.faults["permissions changed"];
@@ -195,7 +197,7 @@ void AuthWorkload::settle() {
 bool AuthWorkload::known_everywhere() const {
   return std::ranges::all_of(nodes_, [this](SimNode* node) {
     if (!is_responsive(*node)) return false;
-    const auto users = node->host()->router().users();
+    const auto users = node->host()->metadata().users();
     const auto user = users->find(kTenantName);
     return user != users->end() && user->second.rules == *rules_;
   });

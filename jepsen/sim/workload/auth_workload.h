@@ -16,7 +16,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
-#include "server/group/router.h"
+#include "server/group/metadata_cache.h"
 #include "server/service/call.h"
 
 namespace lignum::jepsen {
@@ -53,7 +53,7 @@ class AuthWorkload {
     // The reply reveals stream contents, so the rules in force when it is sent apply.
     bool tells = false;
     // The node's user table and the administrator's change count at the time of the request.
-    server::Router::UsersPtr users{};
+    server::MetadataCache::UsersPtr users{};
     std::uint64_t change = 0;
   };
 

@@ -126,14 +126,14 @@ void DocumentWorkload::create_stream() {
 
 void DocumentWorkload::verify(SimNode& node) {
   const server::Router& router = node.host()->router();
-  const auto all = router.documents();
+  const auto all = router.metadata().documents();
   for (std::size_t kind = 0; kind < registers_.size(); ++kind) {
     const schema::Document* const found =
         all->find(static_cast<schema::Document::Kind>(kind), kRegisterDocuments.at(kind).id);
     expect(kind,
            found == nullptr ? 0 : register_value_in(server::document_json(*found, *all, true)),
            fmt::format("node {}", node.number()));
-    if (found != nullptr && router.feature_level() < kDocumentsLevel)
+    if (found != nullptr && router.metadata().feature_level() < kDocumentsLevel)
       world_.violate(Verdict::kSafety, "documents: one was stored below its feature level");
   }
 }

@@ -111,7 +111,7 @@ void PlacementWorkload::greet() {
     const net::NodeRoute hello{.replica = from->self(),
                                .address = node_address(from->number()),
                                .start = from->lives(),
-                               .max_feature_level = from->host()->router().max_feature_level(),
+                               .max_feature_level = from->host()->metadata().max_feature_level(),
                                .zone = zones ? std::to_string(from->number() % kZones) : ""};
     for (SimNode* to : nodes_) {
       if (!is_responsive(*to)) continue;

@@ -75,7 +75,7 @@ UpgradeWorkload::UpgradeWorkload(World& world, std::vector<SimNode*> nodes,
 
 // A node that was too old for the cluster gets the newest version, which may be a later one.
 bool UpgradeWorkload::runs_next_release(SimNode& node) const {
-  return node.host()->router().max_feature_level() >= next_;
+  return node.host()->metadata().max_feature_level() >= next_;
 }
 
 void UpgradeWorkload::begin() {
@@ -141,7 +141,7 @@ void UpgradeWorkload::on_finalized(SimNode& leader) {
 
 void UpgradeWorkload::use_feature(SimNode& node) {
   if (!is_responsive(node)) return;
-  if (!node.host()->router().require_feature_level(next_, "the test feature")) return;
+  if (!node.host()->metadata().require_feature_level(next_, "the test feature")) return;
   for (server::Replica* replica : node.host()->replicas()) {
     Entry entry = next_release_command(replica->group());
     if (!replica->admitting() ||
@@ -171,7 +171,7 @@ bool UpgradeWorkload::holds_new_command(SimNode& node) const {
 void UpgradeWorkload::observe(SimNode& node) {
   if (node.host() == nullptr || verified_[&node] == node.lives()) return;
   if (runs_next_release(node)) upgraded_.insert(node.self());
-  const bool uses_level = node.host()->router().feature_level() == next_;
+  const bool uses_level = node.host()->metadata().feature_level() == next_;
   if (!uses_level && !holds_new_command(node)) return;
   if (!runs_next_release(node) || !has_level_durably(node, next_)) {
     return world_.violate(
@@ -193,7 +193,7 @@ std::string UpgradeWorkload::complete() {
       node->kill();
       node->start();
     }
-    if (is_responsive(*node) && node->host()->router().feature_level() == next_) continue;
+    if (is_responsive(*node) && node->host()->metadata().feature_level() == next_) continue;
     missing = fmt::format("node {} does not reach the next feature level", node->number());
   }
   finalize();
@@ -204,7 +204,7 @@ void finalize_later(World& world, const std::vector<SimNode*>& nodes, Duration d
   world.queue.after(delay, [&world, &nodes] {
     for (SimNode* node : nodes) {
       if (!is_responsive(*node)) continue;
-      if (node->host()->router().feature_level() == kMaxFeatureLevel) {
+      if (node->host()->metadata().feature_level() == kMaxFeatureLevel) {
         ++world.faults["cluster finalized without restarts"];
         return;
       }

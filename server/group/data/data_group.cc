@@ -878,7 +878,7 @@ void DataGroup::open_shards(const std::vector<ShardSettings>& wanted, MonotonicT
 }
 
 Result<std::optional<LogId>> DataGroup::propose_drops(const net::RoutingTable& table) {
-  const bool permanent = router_.feature_level() >= kPermanentDropsLevel;
+  const bool permanent = router_.metadata().feature_level() >= kPermanentDropsLevel;
   std::optional<LogId> last;
   for (const auto& [key, shard] : state_->shards()) {
     if (!table.is_purged(key.stream)) continue;

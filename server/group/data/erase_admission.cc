@@ -243,7 +243,7 @@ Result<void> EraseAdmission::check_ranges(const EraseRequest& request, const Sha
   const auto table = router_.table();
   if (table == nullptr)
     return fail(Errc::kUnavailable, "the cluster metadata is unavailable; retry");
-  const auto users = router_.users();
+  const auto users = router_.metadata().users();
   const auto user = users->find(request.account);
   const bool has_share = user != users->end() && !user->second.may(Permission::kAdmin, {});
   // The state does not record who erased a range, so a user is charged for every stream in which

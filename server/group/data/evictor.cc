@@ -64,8 +64,8 @@ std::int64_t eviction_age_ms(const net::StreamRoute* stream) {
 }
 
 std::uint64_t accepted_limit(const Router& router) {
-  const auto confirmed = disk_min_of(router.documents()->setting(kDiskMinSetting));
-  return std::min(router.accepted_disk_limit(), confirmed.value_or(UINT64_MAX));
+  const auto confirmed = disk_min_of(router.metadata().documents()->setting(kDiskMinSetting));
+  return std::min(router.metadata().accepted_disk_limit(), confirmed.value_or(UINT64_MAX));
 }
 
 // Returns 0 while the replica knows of no leader.
@@ -191,7 +191,8 @@ void Evictor::begin_forecast(const Now& now, bool lags, Means means) {
     return means.remedy < needed ? std::nullopt : evictable_until(*table, key.stream, now);
   });
   next_means_ = means;
-  if (deps_.router.feature_level() >= kEvictionEpochLevel) next_forecast_epoch_ = table->epoch();
+  if (deps_.router.metadata().feature_level() >= kEvictionEpochLevel)
+    next_forecast_epoch_ = table->epoch();
   continue_forecast();
 }
 
@@ -307,7 +308,7 @@ void Evictor::request_space(MonotonicTime now) {
   if (horizons == requested_ && now < requested_at_ + kRepeat) return;
   requested_ = horizons;
   requested_at_ = now;
-  const bool sends_limit = deps_.router.feature_level() >= kAcceptedLimitLevel;
+  const bool sends_limit = deps_.router.metadata().feature_level() >= kAcceptedLimitLevel;
   const net::EvictionRequest request{.from = self,
                                      .to = *leader,
                                      .horizon = evict,

@@ -173,7 +173,8 @@ std::string_view LogMaintenance::last_error(MonotonicTime now) const {
 
 // As with publish(), the pool keeps the job apart from the next instance of the log.
 void LogMaintenance::save_summaries(MonotonicTime now) {
-  if (now < next_summary_file_ || deps_.router.feature_level() < kRestartCachesLevel) return;
+  if (now < next_summary_file_ || deps_.router.metadata().feature_level() < kRestartCachesLevel)
+    return;
   auto job = deps_.replica.log().take_summary_job();
   if (!job) return;
   next_summary_file_ = MonotonicTime::max();

@@ -17,7 +17,7 @@ FeatureLevelGate::FeatureLevelGate(Deps deps) : deps_(std::move(deps)) {
 }
 
 bool FeatureLevelGate::admit(FeatureLevel level) {
-  if (level <= deps_.router.feature_level()) return true;
+  if (level <= deps_.metadata.feature_level()) return true;
   for (FeatureLevel known = wanted_; known < level;) {
     if (!wanted_.compare_exchange_weak(known, level)) continue;
     deps_.env.post(lifetime_.guard([this] { raise(); }));
@@ -28,8 +28,8 @@ bool FeatureLevelGate::admit(FeatureLevel level) {
 
 void FeatureLevelGate::raise() {
   const FeatureLevel level = wanted_;
-  if (writing_ || level <= deps_.router.feature_level()) return;
-  if (const FeatureLevel supported = deps_.router.max_feature_level(); level > supported) {
+  if (writing_ || level <= deps_.metadata.feature_level()) return;
+  if (const FeatureLevel supported = deps_.metadata.max_feature_level(); level > supported) {
     return deps_.unsupported(feature_level_error("the cluster", level, {}, supported));
   }
   writing_ = true;
@@ -44,7 +44,7 @@ void FeatureLevelGate::raise() {
 void FeatureLevelGate::on_written(FeatureLevel level, const Result<void>& written) {
   writing_ = false;
   if (written) {
-    deps_.router.set_feature_level(level);
+    deps_.metadata.set_feature_level(level);
     deps_.env.report(Severity::kInfo,
                      fmt::format("feature level {} is in effect; this data directory now needs "
                                  "Lignum {} or later",

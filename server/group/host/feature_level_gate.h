@@ -9,14 +9,14 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
-#include "server/group/router.h"
+#include "server/group/metadata_cache.h"
 #include "storage/format/feature_level.h"
 #include "storage/io/file.h"
 
 namespace lignum::server {
 
 // Raises the node's feature level when the cluster metadata or a message from a peer has a higher
-// one. It writes the identity file first, and only then publishes the level through the Router.
+// one. It writes the identity file first, and only then publishes the level in the MetadataCache.
 //
 // Owned by the GroupHost. admit() may be called from any thread; all other work runs on the reactor
 // of `env` and on its flush worker.
@@ -31,7 +31,7 @@ class FeatureLevelGate {
     storage::Directory& root;
     // Its timer belongs to the gate.
     Env& env;
-    Router& router;
+    MetadataCache& metadata;
     // Called if the cluster has a level that this build does not support. The node must then exit.
     std::function<void(const Error&)> unsupported;
   };

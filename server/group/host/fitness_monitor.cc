@@ -14,6 +14,7 @@
 #include "server/base/env.h"
 #include "server/group/host/host_context.h"
 #include "server/group/host/hosted_group.h"
+#include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/replica/fitness_judge.h"
 #include "server/replica/node_fitness.h"
@@ -72,9 +73,11 @@ void FitnessMonitor::on_timeout(NodeId node) {
 }
 
 void FitnessMonitor::renew_lease() {
-  shared_.router.refresh_users([this] {
-    judge_.on_confirmed();
-    if (!shared_.router.fitness().attracts_traffic()) renew_soon();
+  shared_.router.on_meta([this](MetaGroup& meta) {
+    meta.refresh_users([this] {
+      judge_.on_confirmed();
+      if (!shared_.router.fitness().attracts_traffic()) renew_soon();
+    });
   });
 }
 
@@ -105,7 +108,7 @@ void FitnessMonitor::examine(HostedGroup& group) {
 LocalFacts FitnessMonitor::facts() const {
   const Router& router = shared_.router;
   const NodeId self = shared_.self().node;
-  LocalFacts found{.gossips = router.feature_level() >= kFitnessLevel};
+  LocalFacts found{.gossips = shared_.metadata.feature_level() >= kFitnessLevel};
   if (router.fitness().stopping()) found.causes.insert(net::Unfit::kStopping);
   if (shared_.disk.stuck()) found.causes.insert(net::Unfit::kDiskStuck);
   for (const auto& [id, group] : groups_) {
@@ -131,7 +134,7 @@ void FitnessMonitor::renew() {
   renewal_posted_ = false;
   const Now now = env_.now();
   // A request may have obtained the first confirmation.
-  if (shared_.router.knows_users() && !judge_.started()) judge_.on_confirmed();
+  if (shared_.metadata.knows_users() && !judge_.started()) judge_.on_confirmed();
   FitnessView view = judge_.judge(facts(), now.wall);
   const auto same = [](const net::UnfitReason& left, const net::UnfitReason& right) {
     return left.cause == right.cause && left.peers == right.peers;

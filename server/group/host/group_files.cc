@@ -249,7 +249,7 @@ OpenLogRequest GroupFiles::log_request(storage::LogEvidence evidence) const {
           .evidence = std::move(evidence),
           .env = env_,
           .ledger = shared_.disk_limit.ledger(),
-          .feature_level = [&router = shared_.router] { return router.feature_level(); }};
+          .feature_level = [&shared = shared_] { return shared.metadata.feature_level(); }};
 }
 
 // Completes a rebuild that crashed after the log was switched but before its staged snapshot file

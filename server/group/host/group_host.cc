@@ -76,9 +76,9 @@ Result<BootReport> GroupHost::open() {
   TRY(local_->clean_up());
   shared_.has_joined_peers = detect_joined_peers(deps.root);
   const storage::NodeIdentity& identity = shared_.directory.identity;
-  shared_.router.set_node(identity.node, identity.members.empty());
-  shared_.router.set_feature_level(identity.feature_level);
-  shared_.router.set_max_feature_level(deps.max_feature_level);
+  shared_.metadata.set_alone(identity.members.empty());
+  shared_.metadata.set_feature_level(identity.feature_level);
+  shared_.metadata.set_max_feature_level(deps.max_feature_level);
   // The state store is shared. Corruption found by one group drops it for all, and the groups that
   // were already restored from it rewrite their state.
   std::vector<OpenedGroup> opened(shared_.directory.replicas.size());
@@ -118,7 +118,7 @@ Result<BootReport> GroupHost::open() {
   // Other nodes may have joined since the cluster was created. The metadata shows them only once it
   // is applied.
   Group* const meta = hosted_groups_.front()->group();
-  if (meta == nullptr || !meta->replica().alone()) shared_.router.set_node(identity.node, false);
+  if (meta == nullptr || !meta->replica().alone()) shared_.metadata.set_alone(false);
   shared_.router.set_hosted_groups(std::move(table));
   watch_metadata();
   fitness_ = std::make_unique<FitnessMonitor>(shared_);
@@ -131,7 +131,7 @@ void GroupHost::watch_metadata() {
   level_gate_ = std::make_unique<FeatureLevelGate>(
       FeatureLevelGate::Deps{.root = deps.root,
                              .env = deps.boot_env,
-                             .router = shared_.router,
+                             .metadata = shared_.metadata,
                              .unsupported = deps.on_unsupported_level});
   shared_.metadata_changed = [this] {
     level_gate_->admit(shared_.router.table()->feature_level());

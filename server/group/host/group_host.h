@@ -18,6 +18,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/host_context.h"  // IWYU pragma: export
+#include "server/group/metadata_cache.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "storage/node/identity_file.h"
@@ -89,6 +90,7 @@ class GroupHost {
   void on_tick();
 
   [[nodiscard]] Router& router() { return shared_.router; }
+  [[nodiscard]] MetadataCache& metadata() { return shared_.metadata; }
   // The node has no disk limit until one is set here.
   [[nodiscard]] DiskLimit& disk_limit() { return shared_.disk_limit; }
   // Changes GroupHostDeps::snapshot_bytes_per_second. May be called from any thread.

@@ -23,6 +23,7 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/replica/append_time_clocks.h"
@@ -157,8 +158,9 @@ struct HostContext {
   // subdirectory in both.
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> snapshot_files;
+  MetadataCache metadata;
   // Passes requests to the groups on this node.
-  Router router;
+  Router router{metadata};
   // Shard sizes, for size-based retention.
   SizeRetentionState sizes;
   // The disk usage of the data groups, and its limit.

@@ -133,6 +133,7 @@ std::unique_ptr<Group> HostedGroup::make_group(OpenedGroup& opened) {
                       .replace_after = shared_.host.replace_after,
                       .cluster_key = shared_.host.cluster_key,
                       .sizes = shared_.sizes,
+                      .metadata = shared_.metadata,
                       .on_corruption = [this] { on_corrupt(); },
                       .metadata_changed = [this] { shared_.metadata_changed(); }},
       *env_, shared_.router);
@@ -164,7 +165,7 @@ ReplicaDeps HostedGroup::replica_deps(OpenedGroup& opened) {
           .clock_stability_period = host.clock_stability_period,
           .repaired = repaired_,
           .scrub = host.scrub,
-          .feature_level = [&router = shared_.router] { return router.feature_level(); }};
+          .feature_level = [&shared = shared_] { return shared.metadata.feature_level(); }};
 }
 
 DataGroupHooks HostedGroup::hooks() {

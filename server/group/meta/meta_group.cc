@@ -39,9 +39,11 @@
 #include "server/group/host/hosted_group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/meta/replica_allocator.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
+#include "server/replica/node_fitness.h"
 #include "server/replica/replica.h"
 #include "server/state/meta/cluster_map.h"
 #include "server/state/meta/document_table.h"
@@ -78,12 +80,12 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
 
 Result<void> check_divert_level(const Router& router, const net::StreamSettings& settings) {
   if (!settings.divert_pushes) return {};
-  return router.require_feature_level(kDivertLevel, "the stream setting divert");
+  return router.metadata().require_feature_level(kDivertLevel, "the stream setting divert");
 }
 
 ShardLayout shard_layout(const Router& router) {
-  return router.feature_level() >= kDistinctGroupsLevel ? ShardLayout::kConsecutive
-                                                        : ShardLayout::kHashed;
+  return router.metadata().feature_level() >= kDistinctGroupsLevel ? ShardLayout::kConsecutive
+                                                                   : ShardLayout::kHashed;
 }
 
 // Validates the settings that a request gives for a stream with `shards` shards, and returns them
@@ -108,7 +110,7 @@ Result<net::StreamSettings> requested_settings(const Router& router,
 // Returns the setting for a new stream, given the one that its request or a policy has `chosen`.
 std::optional<bool> initial_divert(const Router& router, const CreateStreamRequest& request,
                                    std::optional<bool> chosen) {
-  const bool by_default = request.for_pushes && router.feature_level() >= kDivertLevel;
+  const bool by_default = request.for_pushes && router.metadata().feature_level() >= kDivertLevel;
   return chosen.value_or(by_default) ? std::optional(true) : std::nullopt;
 }
 
@@ -194,6 +196,7 @@ MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
     : Group(std::move(deps.replica), deps.applied, std::move(deps.state), env,
             std::move(deps.on_corruption)),
       router_(router),
+      metadata_(deps.metadata),
       state_(static_cast<MetaState*>(&machine())),
       members_(replica_,
                {.wanted = [this] { return desired_members(state_->table().get(), kMetaGroup); },
@@ -334,17 +337,39 @@ void MetaGroup::when_current(MonotonicTime deadline, ReadWaiters::Callback use) 
   replica_.confirm_read(deadline, std::move(use));
 }
 
+void MetaGroup::confirm_users(MonotonicTime requested, MonotonicTime deadline,
+                              ReadWaiters::Callback use) {
+  when_current(deadline, [this, requested, use = std::move(use)](Result<void> current) mutable {
+    if (current) {
+      const bool first = !metadata_.knows_users();
+      metadata_.note_users_known(requested);
+      if (first && !router_.fitness().attracts_traffic()) router_.fitness().request_renewal();
+    }
+    use(std::move(current));
+  });
+}
+
+void MetaGroup::refresh_users(Task confirmed) {
+  constexpr Duration kRefreshWithin = 10 * kSecond;
+  const MonotonicTime now = env_.now().monotonic;
+  confirm_users(now, now + kRefreshWithin,
+                [confirmed = std::move(confirmed)](const Result<void>& current) mutable {
+                  if (current) confirmed();
+                });
+}
+
 void MetaGroup::publish() {
-  router_.set_producers_end(state_->next_producer());
-  router_.set_accepted_disk_limit(state_->accepted_disk_limit());
-  router_.set_token_state(state_->token_state(cluster_key_));
-  router_.set_users(state_->users().table());
-  router_.set_rules(state_->rules().table());
-  router_.set_documents(state_->documents().table());
+  metadata_.set_producers_end(state_->next_producer());
+  metadata_.set_accepted_disk_limit(state_->accepted_disk_limit());
+  metadata_.set_token_state(state_->token_state(cluster_key_));
+  metadata_.set_tables(state_->users().table(), state_->rules().table(),
+                       state_->documents().table());
   auto table = state_->table();
   const auto before = router_.table();
   if (before != nullptr && before->epoch() == table->epoch()) return;
   const Epoch epoch = table->epoch();
+  metadata_.set_forming(table->is_forming());
+  if (table->nodes().size() > 1) metadata_.set_alone(false);
   router_.set_table(std::move(table));
   epoch_waiters_.reached(epoch);
   metadata_changed_();
@@ -512,7 +537,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   net::StreamDefaults defaults = defaults_;
   if (is_internal_stream(request.name)) defaults.local_retention_ms.reset();
   net::StreamSettings settings = with_defaults(
-      with_policies(request.settings, *router_.documents()->policies, request.name, defaults),
+      with_policies(request.settings, *metadata_.documents()->policies, request.name, defaults),
       defaults, request.for_logs);
   // A policy can outlive backup.url, for example in a restored cluster.
   if (!can_tier) settings.local_retention_ms.reset();
@@ -539,7 +564,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
                         });
   }
   // The origin only labels the stream, so a cluster that cannot store it yet does without.
-  const bool from_kafka = request.from_kafka && router_.feature_level() >= kStreamOriginLevel;
+  const bool from_kafka = request.from_kafka && metadata_.feature_level() >= kStreamOriginLevel;
   propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka,
                                shard_layout(router_)),
           request.deadline,
@@ -893,7 +918,7 @@ void MetaGroup::new_producer(MonotonicTime deadline, Reply<ProducerId> reply) {
 }
 
 void MetaGroup::change_users(Payload command, MonotonicTime deadline,
-                             Reply<Router::UsersPtr> reply) {
+                             Reply<MetadataCache::UsersPtr> reply) {
   // A full disk must not prevent administrators from revoking permissions.
   execute(
       std::move(command), deadline,

@@ -33,6 +33,7 @@
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/meta/size_retention_messenger.h"
 #include "server/group/meta/stream_deleter.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -149,6 +150,7 @@ class MetaGroup final : public Group {
     std::string cluster_key;
     // The sizes of the shards on this node.
     SizeRetentionState& sizes;
+    MetadataCache& metadata;
     // Called on the reactor when the replica was halted because its log cannot be read.
     std::function<void()> on_corruption = [] {};
     // Called on the reactor after a start, and when the routing table was replaced.
@@ -185,8 +187,8 @@ class MetaGroup final : public Group {
   void change_stream(const std::string& name, net::StreamSettings settings, MonotonicTime deadline,
                      Reply<net::StreamRoute> reply,
                      const std::optional<net::PendingDeletion>& pending = {});
-  // As Router::check_can_tier().
-  [[nodiscard]] Result<void> check_can_tier() const { return router_.check_can_tier(defaults_); }
+  // As MetadataCache::check_can_tier().
+  [[nodiscard]] Result<void> check_can_tier() const { return metadata_.check_can_tier(defaults_); }
   // Opens the stream's missing shards and gives all its shards its settings.
   void settle_shards(const net::StreamRoute& stream, MonotonicTime deadline, Reply<Done> reply);
   // Returns the object that deletes streams and undoes deletions.
@@ -218,7 +220,7 @@ class MetaGroup final : public Group {
   void note_node(const net::NodeRoute& hello_route);
   // Executes an encoded command that changes users (server/state/meta/user_table.h), and replies
   // with the resulting users. The errors are those of UserTable::apply().
-  void change_users(Payload command, MonotonicTime deadline, Reply<Router::UsersPtr> reply);
+  void change_users(Payload command, MonotonicTime deadline, Reply<MetadataCache::UsersPtr> reply);
   // Executes an encoded command that changes the moves of shards between data groups
   // (server/state/meta/move_table.h). The errors are those of MoveTable::apply().
   void change_moves(Payload command, MonotonicTime deadline, Reply<Done> reply);
@@ -249,6 +251,12 @@ class MetaGroup final : public Group {
   // committed on any node before the call. If that cannot be confirmed, calls `use` with the error.
   // A follower gives up with kTimeout after at most 3 s.
   void when_current(MonotonicTime deadline, ReadWaiters::Callback use);
+  // Like when_current(), and on success first notes in the MetadataCache that the users were
+  // current at `requested`, which must not be later than this call.
+  void confirm_users(MonotonicTime requested, MonotonicTime deadline, ReadWaiters::Callback use);
+  // Obtains such a confirmation ahead of time, so that requests need not wait for one. Calls
+  // `confirmed` only on success.
+  void refresh_users(Task confirmed = [] {});
 
   // Calls `waiter.callback` as soon as the epoch (version) of the routing table exceeds
   // `waiter.above`.
@@ -279,7 +287,7 @@ class MetaGroup final : public Group {
   // Proposes a command and replies when it is applied.
   void propose(Payload command, MonotonicTime deadline, Reply<Done> reply,
                EntryUse use = EntryUse::kTakesSpace);
-  // Gives the current routing table to the router.
+  // Gives the current metadata to the cache, and the routing table to the router.
   void publish();
   // True if this leader has heard from the node within the last election timeout.
   [[nodiscard]] bool is_responsive(const ReplicaId& node) const;
@@ -311,6 +319,7 @@ class MetaGroup final : public Group {
   [[nodiscard]] std::uint64_t pick_id() const;
 
   Router& router_;
+  MetadataCache& metadata_;
   // Owned by the base class.
   MetaState* const state_;
   MembershipReconciler members_;

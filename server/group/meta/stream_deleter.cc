@@ -27,7 +27,8 @@ namespace lignum::server {
 
 std::optional<net::PendingDeletion> StreamDeleter::new_wait() const {
   const auto window = undo_window_of(deps_.state.documents().table()->setting(kUndoWindowSetting));
-  if (window.count() == 0 || deps_.router.feature_level() < kUndoLevel) return std::nullopt;
+  if (window.count() == 0 || deps_.router.metadata().feature_level() < kUndoLevel)
+    return std::nullopt;
   return net::PendingDeletion{.due = deps_.env.now().wall + window, .wait_ms = window.count()};
 }
 
@@ -39,7 +40,8 @@ std::optional<net::PendingDeletion> StreamDeleter::wait_for(
 void StreamDeleter::remove(const DeleteStreamRequest& request, Reply<StreamDeleted> reply) {
   if (auto refusal = deps_.refusal()) return reply(std::unexpected(*std::move(refusal)));
   if (request.id != StreamId()) {
-    const auto allowed = deps_.router.require_feature_level(kDeleteByIdLevel, "deletion by ID");
+    const auto allowed =
+        deps_.router.metadata().require_feature_level(kDeleteByIdLevel, "deletion by ID");
     if (!allowed) return reply(refuse(allowed.error()));
   }
   deps_.execute(encode_delete_stream(request.name, request.id, wait_for(request)), request.deadline,
@@ -56,7 +58,8 @@ void StreamDeleter::remove(const DeleteStreamRequest& request, Reply<StreamDelet
 void StreamDeleter::undo(const std::string& name, bool replace, MonotonicTime deadline,
                          Reply<StreamUndone> reply) {
   if (auto refusal = deps_.refusal()) return reply(std::unexpected(*std::move(refusal)));
-  const auto allowed = deps_.router.require_feature_level(kUndoLevel, "undoing a deletion");
+  const auto allowed =
+      deps_.router.metadata().require_feature_level(kUndoLevel, "undoing a deletion");
   if (!allowed) return reply(refuse(allowed.error()));
   const auto wait = replace ? new_wait() : std::nullopt;
   if (replace && !wait) {

@@ -152,7 +152,7 @@ struct SsoLoginStep {
                                               .redirect_uri = redirect_uri,
                                               .issuer = sso::string_member(given, "iss")}));
     TRY_ASSIGN(session, open_session(verified));
-    Reply reply = sso_reply(describe_login(*context.node.router.users(), caller.login.get()));
+    Reply reply = sso_reply(describe_login(*context.node.metadata.users(), caller.login.get()));
     reply.headers.push_back(session_cookie_header(session_cookie_name(context.node), session.key,
                                                   client->provider().session));
     // A proxy may have terminated TLS, so only the page's address tells.
@@ -177,7 +177,7 @@ struct SsoLoginStep {
       const std::string address = node.address_of(member.replica.node).value_or(member.address);
       if (!address.empty()) line.endpoints.push_back(address);
     }
-    boost::json::object out = describe_login(*node.router.users(), caller.login.get());
+    boost::json::object out = describe_login(*node.metadata.users(), caller.login.get());
     out["connection_string"] = format_connection_string(line);
     return sso_reply(out);
   }
@@ -188,7 +188,8 @@ struct SsoLoginStep {
 void serve_sso_login(const SsoLoginContext& context, Exchange& exchange,
                      std::move_only_function<void(Reply)> replied) {
   Request& request = exchange.request();
-  if (request.method != "POST") return replied(list_login_providers(*context.node.router.users()));
+  if (request.method != "POST")
+    return replied(list_login_providers(*context.node.metadata.users()));
   auto client = context.sso.login_client(request.path[2]);
   if (!client) return replied(reply_to(client.error()));
   SsoLoginStep step{.context = context,
@@ -214,14 +215,14 @@ void serve_sso_login(const SsoLoginContext& context, Exchange& exchange,
 
 HandlerResult serve_whoami(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
-  return sso_reply(
-      describe_login(*backend.authenticator.node().router.users(), exchange.caller().login.get()));
+  return sso_reply(describe_login(*backend.authenticator.node().metadata.users(),
+                                  exchange.caller().login.get()));
 }
 
 HandlerResult serve_logout(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({}));
   const ServiceContext& node = backend.authenticator.node();
-  const auto users = node.router.users();
+  const auto users = node.metadata.users();
   const auto& login = exchange.caller().login;
   const User* const owner = login == nullptr ? nullptr : find_key_owner(*users, *login);
   if (owner != nullptr && owner->kind == UserKind::kExternal) {

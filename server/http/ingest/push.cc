@@ -620,20 +620,21 @@ Result<RequestAppender::Outcome> append_deduplicated(const HandlerContext& backe
                                                      std::vector<std::uint32_t>& duplicates) {
   constexpr std::size_t kTogetherMax = 16;
   const bool splits_first =
-      runner.rules().all().empty() && backend.node.router.feature_level() < kDocumentsLevel;
+      runner.rules().all().empty() && backend.node.metadata.feature_level() < kDocumentsLevel;
   std::vector<ContentAppend> appends;
   std::map<std::string, std::size_t, std::less<>> numbers;
   for (auto [name, stream] : streams) {
     // The retry of such a request is stored again in any shard, so nothing is lost by diverting it.
     if (!batch.repeatable) stream.divert_pushes = true;
     numbers.emplace(name, appends.size());
-    appends.emplace_back(backend, stream,
-                         ContentAppend::Options{.deduplication = deduplication,
-                                                .salt = salt,
-                                                .splits_first = splits_first,
-                                                .secret = runner.rules().any_hides_in(name)
-                                                              ? backend.node.router.cluster_token()
-                                                              : ""});
+    appends.emplace_back(
+        backend, stream,
+        ContentAppend::Options{.deduplication = deduplication,
+                               .salt = salt,
+                               .splits_first = splits_first,
+                               .secret = runner.rules().any_hides_in(name)
+                                             ? backend.node.metadata.cluster_token()
+                                             : ""});
   }
   // A record is charged once, so it must leave the batch when it becomes a line.
   for (; !batch.records.empty(); batch.records.pop_front()) {
@@ -845,7 +846,7 @@ PushOutcome append_push(const HandlerContext& backend, Exchange& exchange, PushB
   if (batch.refused > 0)
     backend.log.count_refused_write(exchange.caller(), "invalid records. " + batch.error_message);
   // This includes the records of rejected streams, as `batch.repeatable` does.
-  const std::uint64_t salt = salt_of(batch, deduplication, backend.node.router.feature_level());
+  const std::uint64_t salt = salt_of(batch, deduplication, backend.node.metadata.feature_level());
   auto streams = resolve_streams(backend, exchange, batch);
   if (!streams) return {.error = streams.error()};
   PushOutcome outcome{.rejected = batch.refused,

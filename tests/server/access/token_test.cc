@@ -40,13 +40,13 @@ class Token : public testing::NodeTest {
 
 TEST_F(Token, RotatedTokenGrantsNothingAfterACrash) {
   serve();
-  EXPECT_EQ(node->host().router().token_state(), TokenState::kCurrent);
+  EXPECT_EQ(node->host().metadata().token_state(), TokenState::kCurrent);
   for (const char* key : {"second", "first"}) {
     cell.cluster_key = key;
     restart_after_kill();
     node->world.advance(100 * kMillisecond);
   }
-  EXPECT_EQ(node->host().router().token_state(), TokenState::kRetired);
+  EXPECT_EQ(node->host().metadata().token_state(), TokenState::kRetired);
   node->has_token = true;
   EXPECT_EQ(code_of(join()), Errc::kUnauthenticated);
 }
@@ -54,7 +54,7 @@ TEST_F(Token, RotatedTokenGrantsNothingAfterACrash) {
 TEST_F(Token, JoinWithoutTokenIsLocalAndGetsOnlyThePathOfTheFile) {
   serve();
   const std::string token(64, '7');
-  node->host().router().set_cluster_token(token);
+  node->host().metadata().set_cluster_token(token);
   const auto joined = join();
   EXPECT_THAT(joined->response.join().token_file(), ::testing::EndsWith("/token"));
   EXPECT_FALSE(joined->response.SerializeAsString().contains(token));

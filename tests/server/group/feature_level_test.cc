@@ -111,7 +111,7 @@ INSTANTIATE_TEST_SUITE_P(From, FeatureLevelTest,
 TEST_P(FeatureLevelTest, UpgradedNodesKeepTheLevelAndCanGoBack) {
   upgrade_all();
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
-    EXPECT_THAT(router(node).require_feature_level(next_, "tiering").error().message(),
+    EXPECT_THAT(router(node).metadata().require_feature_level(next_, "tiering").error().message(),
                 HasSubstr("logctl cluster finalize"));
     EXPECT_TRUE(restart(node, previous_)) << cluster_.node(node).error;
   }
@@ -122,14 +122,14 @@ TEST_P(FeatureLevelTest, OlderBuildRefusesTheDirectoryAfterFinalization) {
   ASSERT_EQ(refusal(), "");
   EXPECT_EQ(refusal(), "") << "it can be repeated";
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
-    EXPECT_TRUE(router(node).require_feature_level(next_, "tiering"));
+    EXPECT_TRUE(router(node).metadata().require_feature_level(next_, "tiering"));
     EXPECT_EQ(stored(node), next_);
   }
   ASSERT_FALSE(restart(0, previous_));
   EXPECT_THAT(cluster_.node(0).error,
               HasSubstr("install Lignum " + std::string(first_version_with(next_)) + " or later"));
   ASSERT_TRUE(restart(0, next_));
-  EXPECT_EQ(router(0).feature_level(), next_);
+  EXPECT_EQ(router(0).metadata().feature_level(), next_);
 }
 
 TEST_P(FeatureLevelTest, FinalizationIsRefusedAfterARollback) {
@@ -166,7 +166,7 @@ TEST_P(FeatureLevelTest, NodeStoresNothingUntilItsIdentityIsWritten) {
   jepsen::SimDisk& disk = *cluster_.cell(full).disk;
   disk.set_capacity(disk.used_bytes());
   ASSERT_EQ(refusal(), "");
-  ASSERT_EQ(router(full).feature_level(), previous_);
+  ASSERT_EQ(router(full).metadata().feature_level(), previous_);
   const Index last = cluster_.status_of(full, kMetaGroup).log_last;
   greet();
   EXPECT_GT(cluster_.status_of(leader(), kMetaGroup).log_last, last);

@@ -225,7 +225,7 @@ TEST_F(UndoTest, FarLowerDiskLimitEvictsNothingUntilItIsConfirmed) {
   EXPECT_EQ(start("app"), 0U);
   EXPECT_THAT(limit(small).status().warning, HasSubstr("settings set limits.disk_min 4MiB"));
   // The leader also refuses a node that does not know the accepted limit yet.
-  cluster->node(small).host().router().set_accepted_disk_limit(0);
+  cluster->node(small).host().metadata().set_accepted_disk_limit(0);
   advance(2 * kRound);
   EXPECT_EQ(start("app"), 0U);
   set_setting(kDiskMinSetting, "4MiB");

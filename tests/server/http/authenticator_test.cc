@@ -42,13 +42,13 @@ constexpr std::string_view kOldKey = "basic YWRhOm90aGVy";
 
 class AuthenticatorTest : public ::testing::Test {
  protected:
-  AuthenticatorTest() { router.note_users_known(MonotonicTime()); }
+  AuthenticatorTest() { metadata.note_users_known(MonotonicTime()); }
   void add_ada() {
     User ada{.name = "ada",
              .rules = {{.permission = Permission::kWrite, .names = "*"},
                        {.permission = Permission::kRead, .names = "*"}}};
     ada.keys.push_back({.number = 1, .hash = net::hash_key("secret")});
-    router.set_users(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}));
+    metadata.set_tables(std::make_shared<const AccessTable>(AccessTable{{"ada", ada}}), {}, {});
   }
   Result<void> admit(const Route& route, std::string_view authorization,
                      std::string_view header = {}, std::string_view value = "1") {
@@ -63,7 +63,8 @@ class AuthenticatorTest : public ::testing::Test {
     return admitted;
   }
 
-  Router router;
+  MetadataCache metadata;
+  const Router router{metadata};
   ServiceContext node{.router = router, .info = {}, .address_of = {}};
   const Authenticator authenticator{node};
   const std::atomic<bool> stopping = false;

@@ -23,7 +23,8 @@ namespace {
 // A node that relays a read retries from the callback. A client destroyed there would join its own
 // thread.
 TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
-  Router router;
+  MetadataCache metadata;
+  const Router router(metadata);
   const ServiceContext node{.router = router, .access = {.reachable = true}};
   std::latch released(1);
   std::latch replaced(1);
@@ -33,7 +34,7 @@ TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
   call.request.mutable_stat();
   call.done = [&](const net::CallResult&) {
     released.wait();
-    router.set_cluster_token(std::string(64, 'b'));
+    metadata.set_cluster_token(std::string(64, 'b'));
     EXPECT_TRUE(clients.now());
     EXPECT_FALSE(first.expired());
     replaced.count_down();
@@ -47,7 +48,8 @@ TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
 
 // Asio reports this with an exception, which used to end the process.
 TEST(InternalClients, FailsWithoutFileDescriptorsAndRecovers) {
-  Router router;
+  const MetadataCache metadata;
+  const Router router(metadata);
   const ServiceContext node{.router = router, .access = {.reachable = true}};
   InternalClients clients(node, "127.0.0.1:1");
   rlimit before{};

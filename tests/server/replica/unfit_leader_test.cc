@@ -77,8 +77,10 @@ TEST_F(UnfitLeader, TheThirdNodeLeadsWhileALinkIsBroken) {
   EXPECT_THAT(cluster.node(first).world.reports,
               ::testing::Contains(::testing::HasSubstr("its link to node")));
   cluster.advance(70 * kSecond);
-  for (std::size_t i = 0; i < 3; ++i)
-    EXPECT_TRUE(cluster.node(i).host().router().knows_users_within(2 * kSecond));
+  for (std::size_t i = 0; i < 3; ++i) {
+    const MonotonicTime now = cluster.node(i).world.now.monotonic;
+    EXPECT_TRUE(cluster.node(i).host().metadata().knows_users_within(2 * kSecond, now));
+  }
   cluster.heal();
   cluster.advance(50 * kSecond);
   EXPECT_EQ(term(), first_term.next());

@@ -26,6 +26,7 @@
 #include "server/access/caller.h"
 #include "server/access/external_identity.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
@@ -206,7 +207,7 @@ class Access : public testing::NodeTest {
   Access() { cell.access.reachable = true; }
 
   void change(Payload command) {
-    std::optional<std::expected<Router::UsersPtr, Refusal>> changed;
+    std::optional<std::expected<MetadataCache::UsersPtr, Refusal>> changed;
     node->host().router().on_meta([&](MetaGroup& meta) {
       meta.change_users(std::move(command), node->world.now.monotonic + kSecond,
                         [&](auto outcome) { changed = std::move(outcome); });
@@ -237,7 +238,7 @@ class Access : public testing::NodeTest {
   // For each test user, creates a role with the same rules, and a member with a session.
   void prepare_roles() {
     change(encode_add_provider({.name = "corp", .issuer = "https://id", .client_id = "lignum"}));
-    const auto users = node->host().router().users();
+    const auto users = node->host().metadata().users();
     for (const auto& [name, user] : *users) {
       change(
           encode_add_role({.name = name + "-role",
@@ -437,7 +438,7 @@ TEST_F(Access, WaitingReadFailsWhenKeyExpiresAndLeaderRemovesKeyLater) {
   const auto keys_after_removal = [this] {
     remove_expired_users(node->host().router());
     node->world.run();
-    return node->host().router().users()->at("reader").keys.size();
+    return node->host().metadata().users()->at("reader").keys.size();
   };
   EXPECT_EQ(keys_after_removal(), 2U);
   node->world.now.wall += kExpiredKeyRetention;

@@ -52,7 +52,7 @@ class UserCluster : public testing::ClusterTest {
                 net::Login{.user = user, .key = net::hash_key(key)})};
   }
   [[nodiscard]] bool knows(std::size_t node, const std::string& user) {
-    return cluster.node(node).host().router().users()->contains(user);
+    return cluster.node(node).host().metadata().users()->contains(user);
   }
   ServiceReply ask(std::size_t node, const Caller& caller) {
     wire::Request request;
@@ -123,7 +123,7 @@ TEST_F(UserCluster, TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode) {
     return true;
   });
   const auto used = [this](std::size_t node) {
-    return cluster.node(node).host().router().users()->at("ada").keys[0].used;
+    return cluster.node(node).host().metadata().users()->at("ada").keys[0].used;
   };
   ASSERT_TRUE(cluster.wait([&] { return knows(follower, "ada"); }));
   const auto ask_often = [this] {

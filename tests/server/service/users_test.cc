@@ -12,7 +12,7 @@
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
 #include "server/access/access_table.h"
-#include "server/group/router.h"
+#include "server/group/metadata_cache.h"
 #include "server/service/call.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -43,11 +43,11 @@ class Users : public testing::NodeTest {
     return ask(change);
   }
   [[nodiscard]] const User* find(const std::string& name, const std::string& key) {
-    table = node->host().router().users();
+    table = node->host().metadata().users();
     return find_user(*table, {.user = name, .key = net::hash_key(key)});
   }
 
-  Router::UsersPtr table;
+  MetadataCache::UsersPtr table;
 };
 
 TEST_F(Users, AreAddedWithAKeyThatIsShownOnce) {
@@ -104,7 +104,7 @@ TEST_F(Users, InvalidRequestIsRejectedWithoutWrite) {
   wire::UsersRequest removal;
   removal.set_remove(std::string(70'000, 'x'));
   EXPECT_EQ(code_of(ask(removal)), Errc::kInvalidArgument);
-  EXPECT_TRUE(node->host().router().users()->empty());
+  EXPECT_TRUE(node->host().metadata().users()->empty());
 }
 
 TEST_F(Users, AreListedInPages) {
