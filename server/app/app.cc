@@ -573,12 +573,12 @@ void App::Impl::open_tier(const SegmentStoreOptions& segments) {
     return BackupTierStore::Connection{.store = std::move(store),
                                        .keys = {.encryption = std::move(keys)}};
   };
-  host_->router().set_tier_cache(std::make_shared<TierCache>(
+  host_->resources().tier_cache = std::make_shared<TierCache>(
       std::make_unique<BackupTierStore>(connect, host_->identity().cluster.text(),
                                         segments.column_cache),
       budgets().memory, budgets().memory.options().units / 4,
       TierAccounting{.users = [this] { return host_->metadata().users(); },
-                     .thread_cpu_time = thread_cpu_time}));
+                     .thread_cpu_time = thread_cpu_time});
 }
 
 Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber& start) {
@@ -597,6 +597,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   }
   services_ = std::make_unique<ServiceContext>(
       ServiceContext{.router = host_->router(),
+                     .resources = host_->resources(),
                      .info = node_info(),
                      .address_of = [this](NodeId node) { return links_->address_of(node); },
                      .access = access_policy(settings_.options),
@@ -604,7 +605,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
                      .thread_cpu_time = thread_cpu_time});
   services_->ingest_rules = std::make_shared<NodeIngestRules>();
   services_->audit = std::make_shared<AuditLog>(host_->router(), audit_options());
-  host_->router().set_auditor(std::bind_front(&AuditLog::note_deletion, services_->audit));
+  host_->resources().audit = std::bind_front(&AuditLog::note_deletion, services_->audit);
   front_ends_ = std::make_unique<FrontEnds>(
       FrontEnds::Deps{.node = *services_,
                       .logging = logging_,

@@ -32,6 +32,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/meta/audit_ticket.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"

@@ -34,6 +34,7 @@
 #include "server/access/caller.h"
 #include "server/access/rate_limits.h"
 #include "server/audit/audit_copier.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/call.h"

@@ -536,7 +536,7 @@ void BackupSchedule::on_tick(const ServiceContext& node, const std::string& endp
                        .memory = node.budgets.memory});
   for (const auto& [severity, text] : lines) logging.write(severity, text);
   for (const std::string& text : worker_->take_expiries()) {
-    node.router.audit({.action = "expire backups", .name = {}, .detail = text});
+    node.resources.audit({.action = "expire backups", .name = {}, .detail = text});
   }
 }
 

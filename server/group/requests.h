@@ -36,14 +36,6 @@ namespace lignum::server {
 
 class SearchJob;
 
-// Totals appended to this node's data groups since the process started. Thread-safe.
-//
-// The groups share the counters, so they do not decrease when a replica moves to another node.
-struct AppendCounters {
-  std::atomic<std::uint64_t> records = 0;
-  std::atomic<std::uint64_t> bytes = 0;
-};
-
 // The records a shard holds: [start, next).
 struct ShardBounds {
   Offset start;

@@ -24,10 +24,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/compaction_queue.h"
 #include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
-#include "server/group/trim_cause.h"
 
 namespace lignum::server {
 
@@ -36,14 +34,6 @@ class DataGroup;
 class HostedGroup;
 class MetaGroup;
 class NodeFitness;
-class TierCache;
-
-// A deletion that a node has decided by itself, in the fields of its audit event.
-struct AutomaticDeletion {
-  std::string action;
-  std::string name;
-  std::string detail;
-};
 
 // Finds the group of a request and runs code on that group's reactor. Thread-safe.
 //
@@ -95,12 +85,6 @@ class Router {
   using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
-  // Records a deletion in the audit log, best effort.
-  void audit(const AutomaticDeletion& deletion) const { auditor_(deletion); }
-  // Set before the groups start. Without an auditor, audit() does nothing.
-  using Auditor = std::function<void(const AutomaticDeletion&)>;
-  void set_auditor(Auditor auditor) { auditor_ = std::move(auditor); }
-
   // Runs `use` on the reactor of `group`. Otherwise returns a Refusal (an error with hints for the
   // client) and does not call `use`. The error is kNotLeader, naming a node that should have a
   // replica, if this node has none; kHalted if the group could not be opened; and kNotFound if the
@@ -134,18 +118,6 @@ class Router {
   // Returns another node that should have a replica of `group`, or nullopt if there is none.
   // Successive calls rotate through these nodes, and skip silent ones unless all are.
   [[nodiscard]] std::optional<NodeId> other_replica_node(GroupId group) const;
-  // The totals appended on this node, for the metrics.
-  [[nodiscard]] AppendCounters& appended() { return appended_; }
-  [[nodiscard]] const AppendCounters& appended() const { return appended_; }
-  // The totals of the trims that this node has proposed, for the metrics.
-  [[nodiscard]] TrimCounters& trimmed() { return trimmed_; }
-  [[nodiscard]] const TrimCounters& trimmed() const { return trimmed_; }
-  // Shared by the data groups of this node.
-  [[nodiscard]] CompactionQueue& compactions() { return compactions_; }
-  [[nodiscard]] const CompactionQueue& compactions() const { return compactions_; }
-  // Null if the node has no backup location. Set before the groups start.
-  [[nodiscard]] TierCache* tier_cache() const { return tier_cache_.get(); }
-  void set_tier_cache(std::shared_ptr<TierCache> cache) { tier_cache_ = std::move(cache); }
   // Reads the wall clock and the monotonic clock.
   [[nodiscard]] Now now() const;
 
@@ -156,14 +128,9 @@ class Router {
   const MetadataCache& metadata_;
   const std::shared_ptr<NodeFitness> fitness_;
   InternalClient internal_client_;
-  Auditor auditor_ = [](const AutomaticDeletion& /*deletion*/) {};
   HostedGroup* meta_ = nullptr;
   NodeId node_;
   mutable std::atomic<std::size_t> next_replica_node_ = 0;
-  AppendCounters appended_;
-  TrimCounters trimmed_;
-  CompactionQueue compactions_;
-  std::shared_ptr<TierCache> tier_cache_;
   mutable Mutex mutex_;
   TablePtr table_ GUARDED_BY(mutex_);
   // The sections from learn_section(), by net::stored_key() of shard and section number, until the

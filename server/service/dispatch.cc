@@ -137,7 +137,7 @@ void call_handler(const ServiceContext& context, const Router& router, Call&& ca
     case Body::kUsers:
       return serve_users(context, call, std::move(respond));
     case Body::kReadGroup:
-      return serve_read_group(router, context.info, call, std::move(respond));
+      return serve_read_group(context, call, std::move(respond));
     case Body::kAudit:
       return serve_audit(context, call, std::move(respond));
     case Body::kConsumers:

@@ -17,6 +17,7 @@
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/group/metadata_cache.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/service/balancer.h"
 #include "server/service/call.h"
@@ -33,6 +34,7 @@ struct ServiceContext {
   const Router& router;
   // The users, the feature level and the other cluster metadata.
   const MetadataCache& metadata = router.metadata();
+  const NodeResources& resources;
   NodeInfo info;
   // Returns the host:port at which clients reach a node, or nothing if it is unknown. Called for
   // each request, because the node's own port may be known only after the server listens. Called on

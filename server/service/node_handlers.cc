@@ -269,8 +269,8 @@ std::vector<NodeProblem> own_problems(const ServiceContext& context) {
     problems.push_back(
         {.code = "disk_almost_full",
          .text = "its disk has less than " + std::to_string(free_min >> 20U) + " MiB free"});
-  const auto tier =
-      router.tier_cache() == nullptr ? TierCache::Stats() : router.tier_cache()->stats();
+  const auto& cache = context.resources.tier_cache;
+  const auto tier = cache == nullptr ? TierCache::Stats() : cache->stats();
   if (!tier.error.empty() && now.monotonic < tier.last_download + kTierFailureShownFor)
     problems.push_back({.code = "tier_unreadable",
                         .text = "it cannot read offloaded records",
@@ -380,10 +380,10 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
   encode_pools(context, call, reply);
   reply.set_feature_level(context.metadata.feature_level().value());
   reply.set_max_feature_level(context.metadata.max_feature_level().value());
-  reply.set_evicted_records(router.trimmed().records(TrimCause::Kind::kDiskLimit));
-  reply.set_appended_records(router.appended().records.load());
-  reply.set_appended_bytes(router.appended().bytes.load());
-  encode_compaction_totals(router.compactions().totals(), *reply.mutable_compaction());
+  reply.set_evicted_records(context.resources.trimmed.records(TrimCause::Kind::kDiskLimit));
+  reply.set_appended_records(context.resources.appended_records.load());
+  reply.set_appended_bytes(context.resources.appended_bytes.load());
+  encode_compaction_totals(context.resources.compactions.totals(), *reply.mutable_compaction());
   const auto hosted_groups = router.hosted_groups();
   const std::size_t groups = hosted_groups->size() + 1;
   stat->open = groups;

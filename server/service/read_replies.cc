@@ -37,6 +37,7 @@
 #include "server/group/tier_cache.h"
 #include "server/group/tier_usage.h"
 #include "server/service/call.h"
+#include "server/service/dispatch.h"
 #include "server/service/node_handlers.h"
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
@@ -279,8 +280,10 @@ ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest)
   return result;
 }
 
-void serve_tier_probe(const Router& router, NodeId node, const Call& call,
+void serve_tier_probe(const ServiceContext& context, const Call& call,
                       const std::shared_ptr<Respond>& back) {
+  const Router& router = context.router;
+  const NodeId node(context.info.node_id);
   const wire::TierProbe& probe = call.request.read_group().probe();
   const auto table = router.table();
   std::vector<NodeId> unasked;
@@ -307,14 +310,16 @@ void serve_tier_probe(const Router& router, NodeId node, const Call& call,
     if (!found) reply.set_error(found.error().message());
     (*back)(std::move(result));
   };
-  router.on_meta([&router, table, record, answer, referral, back](Group& group) {
-    // After a lost quorum the table still lists the lost nodes, and the survivors need a backup.
-    const auto& members = group.replica().core().membership();
-    const auto done = std::bind_front(
-        answer, members.recovery > 0 ? members.voters.size() : table->nodes().size());
-    if (router.tier_cache() == nullptr) return done(fail(Errc::kNotFound, "backup.url is not set"));
-    if (!router.tier_cache()->probe(group.env(), record, done)) (*back)(failure(referral));
-  });
+  router.on_meta(
+      [&cache = context.resources.tier_cache, table, record, answer, referral, back](Group& group) {
+        // After a lost quorum the table still lists the lost nodes, and the survivors need a
+        // backup.
+        const auto& members = group.replica().core().membership();
+        const auto done = std::bind_front(
+            answer, members.recovery > 0 ? members.voters.size() : table->nodes().size());
+        if (cache == nullptr) return done(fail(Errc::kNotFound, "backup.url is not set"));
+        if (!cache->probe(group.env(), record, done)) (*back)(failure(referral));
+      });
 }
 
 // Returns how many more offsets the new sublists flag as lost than those that they replace.
@@ -330,10 +335,11 @@ std::uint64_t newly_lost(const TierTable& tier, const schema::PublishBundles& co
   return lost;
 }
 
-void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Respond>& back) {
+void serve_tier(const ServiceContext& context, const Call& call,
+                const std::shared_ptr<Respond>& back) {
   const wire::ReadGroupRequest& request = call.request.read_group();
   // The backup has seen the level in the metadata, so this node is about to reach it.
-  if (const auto level = router.metadata().require_feature_level(kTieringLevel, "tiered storage");
+  if (const auto level = context.metadata.require_feature_level(kTieringLevel, "tiered storage");
       !level)
     return (*back)(failure(Error(Errc::kUnavailable, level.error().message())));
   const Bytes bytes = request.publish().empty() ? call.payload.bytes()
@@ -342,13 +348,14 @@ void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Re
   if (bytes.size() > GroupBackupReader::kBytesMax || !parse_proto(command, bytes))
     return (*back)(
         failure(Error(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB")));
-  const auto published = [&router, back, group = request.group(), user = call.account.name](
+  const auto published = [&context, back, group = request.group(), user = call.account.name](
                              std::uint64_t lost, const std::expected<WallTime, Refusal>& version) {
     if (!version) return (*back)(failure(version.error()));
     if (lost > 0) {
-      router.audit({.action = "accept loss",
-                    .name = std::to_string(group),
-                    .detail = fmt::format("a backup by {} gave up {} lost records", user, lost)});
+      context.resources.audit(
+          {.action = "accept loss",
+           .name = std::to_string(group),
+           .detail = fmt::format("a backup by {} gave up {} lost records", user, lost)});
     }
     ServiceReply result;
     result.response.mutable_read_group()->set_tier_version_us(to_micros(*version));
@@ -362,7 +369,7 @@ void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Re
     result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
     (*back)(std::move(result));
   };
-  const auto sent = router.on_group(
+  const auto sent = context.router.on_group(
       GroupId(request.group()), [request, command = std::move(command), deadline = call.deadline,
                                  published, listed](DataGroup& group) mutable {
         if (request.has_tier_from())
@@ -375,17 +382,17 @@ void serve_tier(const Router& router, const Call& call, const std::shared_ptr<Re
 
 }  // namespace
 
-void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
-                      Respond respond) {
+void serve_read_group(const ServiceContext& context, const Call& call, Respond respond) {
+  const Router& router = context.router;
   if (call.request.read_group().has_sign()) {
-    return respond(sign_backup_digest(info, call.request.read_group().sign()));
+    return respond(sign_backup_digest(context.info, call.request.read_group().sign()));
   }
   auto back = std::make_shared<Respond>(std::move(respond));
   const wire::ReadGroupRequest& request = call.request.read_group();
-  if (request.has_probe()) return serve_tier_probe(router, NodeId(info.node_id), call, back);
-  if (request.has_publish() || request.has_tier_from()) return serve_tier(router, call, back);
+  if (request.has_probe()) return serve_tier_probe(context, call, back);
+  if (request.has_publish() || request.has_tier_from()) return serve_tier(context, call, back);
   const auto use = [&router, wanted = call.request.read_group(), deadline = call.deadline,
-                    cluster_key = info.cluster_key(), back](Group& group) {
+                    cluster_key = context.info.cluster_key(), back](Group& group) {
     read(router, group, wanted, deadline, cluster_key, back);
   };
   const GroupId group(call.request.read_group().group());

@@ -64,8 +64,7 @@ void serve_bulk(const ServiceContext& context, Call call, Respond respond);
 void serve_watch(const ServiceContext& context, const Call& call, Respond respond);
 
 // Reads a whole group for a backup (server/group/group_backup_reader.h).
-void serve_read_group(const Router& router, const NodeInfo& info, const Call& call,
-                      Respond respond);
+void serve_read_group(const ServiceContext& context, const Call& call, Respond respond);
 
 // The stream services: create, list, describe, trim, change and delete streams.
 

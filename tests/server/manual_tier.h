@@ -92,7 +92,7 @@ class ManualTier {
     };
     cache = std::make_shared<TierCache>(std::make_unique<BackupTierStore>(connect, "c", nullptr),
                                         memory, bytes, std::move(accounting));
-    node_.host().router().set_tier_cache(cache);
+    node_.host().resources().tier_cache = cache;
   }
 
   DataGroup& group() { return *node_.host().router().hosted_group(id_)->data(); }

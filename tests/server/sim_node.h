@@ -148,6 +148,7 @@ class SimNode {
     report = *opened;
     context_.emplace(ServiceContext{
         .router = host_->router(),
+        .resources = host_->resources(),
         .info = info(),
         .address_of = [](NodeId node) { return "sim:" + std::to_string(node.value()); },
         .access = access_});

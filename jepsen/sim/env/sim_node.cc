@@ -164,7 +164,7 @@ std::string SimNode::pending_counts() {
   }
   const net::Budget::Usage memory = life_->services->budgets.memory.usage();
   if (memory.waiting > 0) return fmt::format("{} requests wait for memory", memory.waiting);
-  const server::TierCache* const cache = life_->host->router().tier_cache();
+  const server::TierCache* const cache = life_->host->resources().tier_cache.get();
   const std::size_t held = memory.held - (cache == nullptr ? 0 : cache->stats().bytes);
   return held == 0 ? std::string() : fmt::format("{} bytes of requests held", held);
 }
@@ -305,14 +305,15 @@ void SimNode::boot() {
   net::Budgets budgets = net::unlimited_budgets();
   budgets.memory = net::Budget({.name = "memory", .units = plan_.memory_bytes, .bytes = true});
   if (tier_) {
-    life.host->router().set_tier_cache(std::make_shared<server::TierCache>(
+    life.host->resources().tier_cache = std::make_shared<server::TierCache>(
         std::make_unique<server::BackupTierStore>(
             [connection = tier_->connection] { return connection; },
             life.host->identity().cluster.text(), plan_.segments.column_cache),
-        budgets.memory, tier_->cache_bytes));
+        budgets.memory, tier_->cache_bytes);
   }
   life.services = std::make_unique<server::ServiceContext>(
       server::ServiceContext{.router = life.host->router(),
+                             .resources = life.host->resources(),
                              .info = node_info(life.host->identity()),
                              .address_of = address_of,
                              .access = {.reachable = true,

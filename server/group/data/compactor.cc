@@ -66,7 +66,7 @@ void report_moved_shards(const Compactor::Deps& deps) {
     if (net::is_compacted_log(key) || net::section_of(key) == 0 || shard.successor) continue;
     const net::StreamRoute* const stream = table->find(key.stream);
     if (stream == nullptr || !compaction_config(*stream)) continue;
-    ++deps.router.compactions().totals().failed;
+    ++deps.resources.compactions.totals().failed;
     deps.env.report(Severity::kWarn,
                     fmt::format("cannot compact {}/{}: the shard has moved between groups, so it "
                                 "keeps all records. Copy the stream to a new compacted stream, and "
@@ -156,7 +156,7 @@ std::optional<MonotonicTime> Compactor::on_timer(const Now& now) {
 std::optional<MonotonicTime> Compactor::start_attempt(const Now& now, storage::FooterSet footers) {
   CHECK(attempt_ == nullptr);
   if (due_.empty() || now.monotonic < next_attempt_) return std::nullopt;
-  CompactionQueue& queue = deps_.router.compactions();
+  CompactionQueue& queue = deps_.resources.compactions;
   if (!queue.try_acquire(deps_.replica.group(), now.monotonic)) {
     return now.monotonic + kCompactionPoll;
   }
@@ -195,7 +195,7 @@ void Compactor::start_when_loaded(storage::FooterSet footers) {
 
 void Compactor::end() {
   if (attempt_ != nullptr || !due_.empty()) {
-    deps_.router.compactions().release(deps_.replica.group());
+    deps_.resources.compactions.release(deps_.replica.group());
   }
   attempt_.reset();
   retry_at_.reset();
@@ -381,7 +381,7 @@ void Compactor::step() {
   CHECK(attempt_ != nullptr && attempt_->appending == 0);
   retry_at_.reset();
   const MonotonicTime now = deps_.env.now().monotonic;
-  CompactionQueue& queue = deps_.router.compactions();
+  CompactionQueue& queue = deps_.resources.compactions;
   if (!queue.try_acquire(deps_.replica.group(), now)) {
     return abandon(Error(Errc::kTimeout, "another group has begun a compaction meanwhile"));
   }
@@ -425,11 +425,11 @@ void Compactor::process(const std::vector<Entry>& batches) {
         if (!processed) return retry(processed.error());
         if (!*processed) return abandon(processed->error());
         attempt_->retries = 0;
-        deps_.router.compactions().totals().removed_records += (*processed)->removed_records;
+        deps_.resources.compactions.totals().removed_records += (*processed)->removed_records;
         append(std::move((*processed)->chunks));
       }));
   for (const Entry& batch : batches) {
-    deps_.router.compactions().totals().read_bytes += batch.payload.size();
+    deps_.resources.compactions.totals().read_bytes += batch.payload.size();
   }
 }
 
@@ -505,7 +505,7 @@ void Compactor::append(std::vector<CompactedChunk> chunks) {
               // The job has moved past this chunk, so the step cannot be repeated. The next attempt
               // resumes at the end of the compacted log.
               if (!done) return abandon(done.error().error);
-              deps_.router.compactions().totals().written_bytes += bytes;
+              deps_.resources.compactions.totals().written_bytes += bytes;
               if (--attempt_->appending == 0) post_next_step();
             }));
   }
@@ -522,12 +522,12 @@ void Compactor::retry(const Error& error) {
 void Compactor::abandon(const Error& error) {
   const ShardKey key = std::exchange(attempt_, nullptr)->key;
   retry_at_.reset();
-  deps_.router.compactions().release(deps_.replica.group());
+  deps_.resources.compactions.release(deps_.replica.group());
   const auto table = deps_.router.table();
   const net::StreamRoute* const stream = table ? table->find(key) : nullptr;
   // The next leader continues, and a deleted stream needs no compaction.
   if (!deps_.replica.admitting() || stream == nullptr) return;
-  ++deps_.router.compactions().totals().failed;
+  ++deps_.resources.compactions.totals().failed;
   backoff_ = std::clamp(2 * backoff_, kSecond, kCompactionBackoffMax);
   next_attempt_ = deps_.env.now().monotonic + backoff_;
   deps_.env.report(Severity::kWarn,

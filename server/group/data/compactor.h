@@ -25,6 +25,7 @@
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
 #include "server/group/footer_loader.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
@@ -63,7 +64,8 @@ class Compactor {
   struct Deps {
     Replica& replica;
     Env& env;
-    Router& router;
+    const Router& router;
+    NodeResources& resources;
     const ShardState& state;
     ShardReader& reader;
     const AgeTracker& ages;

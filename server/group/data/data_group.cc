@@ -37,6 +37,7 @@
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/group.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -106,19 +107,22 @@ AppendOutcome duplicate_of(const ProducedBatch& original, std::optional<Offset> 
 
 DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                      std::unique_ptr<ShardState> state, Env& env, SizeRetentionState& sizes,
-                     DiskLimit& disk_limit, Router& router, DataGroupHooks hooks)
+                     DiskLimit& disk_limit, Router& router, NodeResources& resources,
+                     DataGroupHooks hooks)
     : Group(std::move(deps), applied, std::move(state), env, hooks.on_corruption),
       sizes_(sizes),
       disk_limit_(disk_limit),
       router_(router),
+      resources_(resources),
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
-      reader_(replica_, env, *state_, router, std::bind_front(find_bounds, state_),
+      reader_(replica_, env, *state_, router, resources, std::bind_front(find_bounds, state_),
               std::bind_front(is_listed_as_compacted, &router)),
       trimmer_({.group = replica_.group(),
                 .env = env,
-                .router = router,
+                .metadata = router.metadata(),
+                .resources = resources,
                 .state = *state_,
                 .lease = offload_lease_,
                 .propose =
@@ -153,13 +157,15 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                  return retention_manager_.ages().appended_before(age_ms, env_.now());
                },
            .audit_expiry =
-               [&router](const std::string& name, const std::string& detail) {
-                 router.audit({.action = "expire consumer group", .name = name, .detail = detail});
+               [&resources](const std::string& name, const std::string& detail) {
+                 resources.audit(
+                     {.action = "expire consumer group", .name = name, .detail = detail});
                }},
           hooks_.consumer_limits),
       maintenance_({.replica = replica_,
                     .env = env,
                     .router = router,
+                    .resources = resources,
                     .state = *state_,
                     .interval = hooks_.purge_interval}),
       evictor_({.replica = replica_,
@@ -177,6 +183,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
           {.replica = replica_,
            .env = env,
            .router = router,
+           .resources = resources,
            .state = *state_,
            .reader = reader_,
            .ages = retention_manager_.ages(),
@@ -777,8 +784,8 @@ void DataGroup::on_applied(const Entry& entry) {
   const bool has_new_records =
       entry.header.kind == EntryKind::kBatch && !net::is_compacted_log(entry.header.shard);
   if (has_new_records && replica_.admitting()) {
-    router_.appended().records += entry.header.record_count;
-    router_.appended().bytes += entry.payload.size();
+    resources_.appended_records += entry.header.record_count;
+    resources_.appended_bytes += entry.payload.size();
     load_.add(entry);
   }
   if (entry.header.kind == EntryKind::kBatch) {

@@ -47,6 +47,7 @@
 #include "server/group/footer_loader.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -113,7 +114,7 @@ class DataGroup final : public Group {
   // size-based retention, and `disk_limit` adds up the disk usage of the node's groups.
   DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
             Env& env, SizeRetentionState& sizes, DiskLimit& disk_limit, Router& router,
-            DataGroupHooks hooks);
+            NodeResources& resources, DataGroupHooks hooks);
 
   // Starts the replica. Calls `settled` once: immediately if the group has other members, otherwise
   // when this replica serves requests or has halted.
@@ -303,6 +304,7 @@ class DataGroup final : public Group {
   SizeRetentionState& sizes_;
   DiskLimit& disk_limit_;
   Router& router_;
+  NodeResources& resources_;
   DataGroupHooks hooks_;
   // Owned by the base class.
   ShardState* const state_;
@@ -310,7 +312,7 @@ class DataGroup final : public Group {
   ShardReader reader_;
   EraseAdmission erase_admission_{replica_, env_, router_, *state_, reader_};
   ShardChangeNotifier changes_{replica_, env_, reader_};
-  OffloadLease offload_lease_{replica_.group(), env_, router_, state_->tier()};
+  OffloadLease offload_lease_{replica_.group(), env_, resources_, state_->tier()};
   Trimmer trimmer_;
   ShardMover mover_;
   LoadMeter load_;

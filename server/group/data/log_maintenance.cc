@@ -210,7 +210,7 @@ void LogMaintenance::audit_purge(MonotonicTime now) {
     shards.push_back(fmt::format("{}/{}", name, key.shard.value()));
   }
   // A replica that lags does not know of later erasures, so the event says how far it has come.
-  deps_.router.audit(
+  deps_.resources.audit(
       {.action = "purge records",
        .name = fmt::format("group {}", deps_.replica.group().value()),
        .detail =

@@ -20,6 +20,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -57,6 +58,7 @@ class LogMaintenance {
     Replica& replica;
     Env& env;
     const Router& router;
+    const NodeResources& resources;
     const ShardState& state;
     // The longest time from a deletion to the start of its purge. Nullopt: deleted records are not
     // purged, and stay until less than half of their segment is live.

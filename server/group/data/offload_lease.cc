@@ -3,6 +3,7 @@
 #include <ranges>
 #include <utility>
 
+#include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/group/tier_cache.h"
@@ -31,7 +32,7 @@ bool OffloadLease::acquire() {
     failing_since_.reset();
     return false;
   }
-  TierCache* const cache = router_.tier_cache();
+  TierCache* const cache = resources_.tier_cache.get();
   if (cache != nullptr && now >= next_check_) check(std::move(sublist), now);
   if (now < held_until_) return true;
   if (!failing_since_) failing_since_ = now;
@@ -49,7 +50,7 @@ void OffloadLease::check(SublistPtr sublist, MonotonicTime now) {
     next_check_ = safe ? began + kTerm / 2 : ended + kRetry;
     if (ended < held_until_) failing_since_.reset();
   };
-  router_.tier_cache()->check(env_, group_, std::move(sublist), lifetime_.guard(done));
+  resources_.tier_cache->check(env_, group_, std::move(sublist), lifetime_.guard(done));
 }
 
 }  // namespace lignum::server

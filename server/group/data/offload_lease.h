@@ -8,7 +8,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/router.h"
+#include "server/group/node_resources.h"
 #include "server/state/shard/tier_table.h"
 
 namespace lignum::server {
@@ -30,8 +30,8 @@ class OffloadLease {
   static constexpr Duration kPatience = 30 * kSecond;
 
   // The references must outlive the lease.
-  OffloadLease(GroupId group, Env& env, const Router& router, const TierTable& tier)
-      : group_(group), env_(env), router_(router), tier_(tier) {}
+  OffloadLease(GroupId group, Env& env, const NodeResources& resources, const TierTable& tier)
+      : group_(group), env_(env), resources_(resources), tier_(tier) {}
 
   // Returns true if records may be offloaded now, and starts a check if one is due. A caller that
   // gets false should ask again within kTerm.
@@ -42,7 +42,7 @@ class OffloadLease {
 
   const GroupId group_;
   Env& env_;
-  const Router& router_;
+  const NodeResources& resources_;
   const TierTable& tier_;
   MonotonicTime held_until_;
   // Infinite while a check is running.

@@ -29,6 +29,7 @@
 #include "server/group/data/tail_pacer.h"
 #include "server/group/data/tier_reader.h"
 #include "server/group/data/tier_search.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
@@ -201,7 +202,8 @@ WallTime closed_time_request_max(const Replica& replica, const Now& now) {
 }
 
 ShardReader::ShardReader(Replica& replica, Env& env, const ShardState& state, const Router& router,
-                         BoundsOf bounds_of, std::function<bool(StreamId)> is_compacted)
+                         const NodeResources& resources, BoundsOf bounds_of,
+                         std::function<bool(StreamId)> is_compacted)
     : replica_(replica),
       env_(env),
       router_(router),
@@ -210,7 +212,7 @@ ShardReader::ShardReader(Replica& replica, Env& env, const ShardState& state, co
       tier_({.group = replica.group(),
              .env = env,
              .table = state.tier(),
-             .cache = std::bind_front(&Router::tier_cache, &router),
+             .cache = [&resources] { return resources.tier_cache.get(); },
              .wake_by = std::bind_front(&Replica::wake_by, &replica)}),
       history_([&replica]() -> const storage::Log& { return replica.log(); }, env, state, tier_) {}
 

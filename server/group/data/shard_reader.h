@@ -29,6 +29,7 @@
 #include "server/group/data/tail_pacer.h"
 #include "server/group/data/tier_reader.h"
 #include "server/group/footer_loader.h"
+#include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
@@ -91,7 +92,8 @@ class ShardReader {
 
   // `is_compacted` tells whether the cluster metadata calls a stream compacted.
   ShardReader(Replica& replica, Env& env, const ShardState& state, const Router& router,
-              BoundsOf bounds_of, std::function<bool(StreamId)> is_compacted);
+              const NodeResources& resources, BoundsOf bounds_of,
+              std::function<bool(StreamId)> is_compacted);
 
   // Reads batches from offset `request.from` on, and passes them to `reply`, now or later. For a
   // linearizable request, call read_when_confirmed() instead. `from` and `after` below are fields

@@ -46,11 +46,11 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
                             ranges.empty() ? WallTime::max() : ranges.front().last_append);
   }
   // An older replica would ignore the fields that it does not know, and its state would diverge.
-  if (deps_.router.metadata().feature_level() < kTrimTimesLevel) last_trimmed.reset();
+  if (deps_.metadata.feature_level() < kTrimTimesLevel) last_trimmed.reset();
   // An offload may be in flight, which the check below cannot see. The command is therefore marked
   // as an eviction, and the state checks again when it applies it (invariant E10).
-  const bool evicts = cause.kind == TrimCause::Kind::kDiskLimit &&
-                      deps_.router.metadata().feature_level() >= kTieringLevel;
+  const bool evicts =
+      cause.kind == TrimCause::Kind::kDiskLimit && deps_.metadata.feature_level() >= kTieringLevel;
   // The state would ignore this trim. Success would let the caller trim the next section of a moved
   // shard, and readers take all sections before a trimmed one for deleted.
   if (evicts && shard->has_offloaded())
@@ -64,7 +64,7 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
 }
 
 Result<LogId> Trimmer::offload(ShardKey key, const OffloadPoint& point) const {
-  TRY(deps_.router.metadata().require_feature_level(kTieringLevel, "offloading"));
+  TRY(deps_.metadata.require_feature_level(kTieringLevel, "offloading"));
   if (!deps_.lease.acquire()) return fail(Errc::kUnavailable, "the store is not known to be safe");
   return deps_.propose(encode_offload_shard(key, point.local_start, point.last_offloaded));
 }
@@ -87,7 +87,7 @@ void Trimmer::on_applied(LogId id) {
 
 void Trimmer::record(const Proposal& applied, Offset to) {
   const std::uint64_t records = to - applied.from;
-  deps_.router.trimmed().add(applied.cause.kind, records);
+  deps_.resources.trimmed.add(applied.cause.kind, records);
   // The access log and the audit log already have each request, with its user.
   if (applied.cause.kind == TrimCause::Kind::kRequest) return;
   // Each cause has its own summary and interval. Otherwise the first eviction could go unreported
@@ -135,7 +135,7 @@ void Trimmer::report(TrimCause::Kind kind, Summary& summary) const {
         deletion.records == 1 ? "" : "s", name, note, deletion.evidence);
     deps_.env.report(Severity::kInfo, text + ". Further deletions are reported hourly");
     // What retention deletes follows from settings that the audit log already has.
-    if (evicted) deps_.router.audit({.action = "evict records", .name = name, .detail = text});
+    if (evicted) deps_.resources.audit({.action = "evict records", .name = name, .detail = text});
   };
   for (const auto& [shard, deletion] : std::exchange(summary.shards, {})) {
     write(deletion, deletion.shard_name,

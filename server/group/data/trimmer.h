@@ -16,7 +16,8 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/offload_lease.h"
-#include "server/group/router.h"
+#include "server/group/metadata_cache.h"
+#include "server/group/node_resources.h"
 #include "server/group/trim_cause.h"
 #include "server/state/shard/retention.h"
 #include "server/state/shard/shard_state.h"
@@ -44,7 +45,8 @@ class Trimmer {
   struct Deps {
     GroupId group;
     Env& env;
-    Router& router;
+    const MetadataCache& metadata;
+    NodeResources& resources;
     const ShardState& state;
     OffloadLease& lease;
     // Proposes a command that frees space.

@@ -19,6 +19,7 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/host_context.h"  // IWYU pragma: export
 #include "server/group/metadata_cache.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "storage/node/identity_file.h"
@@ -91,6 +92,7 @@ class GroupHost {
 
   [[nodiscard]] Router& router() { return shared_.router; }
   [[nodiscard]] MetadataCache& metadata() { return shared_.metadata; }
+  [[nodiscard]] NodeResources& resources() { return shared_.resources; }
   // The node has no disk limit until one is set here.
   [[nodiscard]] DiskLimit& disk_limit() { return shared_.disk_limit; }
   // Changes GroupHostDeps::snapshot_bytes_per_second. May be called from any thread.

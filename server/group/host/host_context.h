@@ -24,6 +24,7 @@
 #include "server/group/host/data_directory.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/metadata_cache.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/replica/append_time_clocks.h"
@@ -159,6 +160,7 @@ struct HostContext {
   std::unique_ptr<storage::Directory> groups;
   std::unique_ptr<storage::Directory> snapshot_files;
   MetadataCache metadata;
+  NodeResources resources;
   // Passes requests to the groups on this node.
   Router router{metadata};
   // Shard sizes, for size-based retention.

@@ -115,7 +115,7 @@ std::unique_ptr<Group> HostedGroup::make_group(OpenedGroup& opened) {
   if (id_ != kMetaGroup) {
     return std::make_unique<DataGroup>(std::move(deps), opened.applied, std::move(opened.shards),
                                        *env_, shared_.sizes, shared_.disk_limit, shared_.router,
-                                       hooks());
+                                       shared_.resources, hooks());
   }
   const OpenDirectory& node = shared_.directory;
   std::vector<GroupId> data_groups;

@@ -516,9 +516,9 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
               static_cast<double>(backend.node.info.stalls()));
   add_cpu_limiter(out, backend.latencies.cpu_limiter);
   add_disk_limit(out, stat);
-  add_trims(out, backend.node.router.trimmed());
+  add_trims(out, backend.node.resources.trimmed);
   add_compaction(out, stat);
-  add_tier_cache(out, backend.node.router.tier_cache());
+  add_tier_cache(out, backend.node.resources.tier_cache.get());
   add_certificate(out, stat, backend.node.info);
   add_backups(out, stat);
   add_alerting(out, backend.node.info.alerting());

@@ -85,9 +85,9 @@ class PublishTest : public ClusterTest {
       const auto connect = [own = stores.at(i), keys = options.keys] {
         return BackupTierStore::Connection{.store = own, .keys = {.encryption = keys}};
       };
-      cluster.node(i).host().router().set_tier_cache(std::make_shared<TierCache>(
+      cluster.node(i).host().resources().tier_cache = std::make_shared<TierCache>(
           std::make_unique<BackupTierStore>(connect, directory, nullptr),
-          net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20));
+          net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20);
     }
   }
   net::CallResult ask(const wire::Request& request) {

@@ -501,10 +501,10 @@ class TierRestore : public RestoreTest {
     const auto connect = [this, &location] {
       return BackupTierStore::Connection{.store = {&location, [](Store*) {}}, .keys = keys};
     };
-    on.node(0).host().router().set_tier_cache(std::make_shared<TierCache>(
+    on.node(0).host().resources().tier_cache = std::make_shared<TierCache>(
         std::make_unique<BackupTierStore>(connect, net::cluster_name(reader_of(on).cluster()->id),
                                           nullptr),
-        net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20));
+        net::Budget({.name = "memory", .units = 64 << 20}), 16 << 20);
   }
   net::BackupResult publish(SimCluster& from, Store& to,
                             std::optional<net::BackupLosses> accepted = {}) {

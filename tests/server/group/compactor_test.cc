@@ -75,7 +75,7 @@ class CompactorTest : public ::testing::Test {
                 Errc{});
       clients->advance(kSecond);
     }
-    return cluster.node(0).host().router().compactions().totals().completed;
+    return cluster.node(0).host().resources().compactions.totals().completed;
   }
 
   SimCluster cluster;
@@ -167,7 +167,7 @@ TEST_F(CompactorTest, MovedShardOfACompactedStreamKeepsItsRecordsAndIsReported) 
   EXPECT_EQ(update_for(70), 0U);
   EXPECT_GE(ask(read_request(stream, 0, 0)).response.read().batches_size(), 2);
   // The report is repeated only once a minute.
-  const std::uint64_t failed = router.compactions().totals().failed;
+  const std::uint64_t failed = cluster.node(0).host().resources().compactions.totals().failed;
   EXPECT_TRUE(failed == 1 || failed == 2) << failed;
   EXPECT_THAT(cluster.node(0).world.reports,
               ::testing::Contains(::testing::HasSubstr("table/0: the shard has moved")));

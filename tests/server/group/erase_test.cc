@@ -206,10 +206,10 @@ TEST_F(EraseTest, FollowerAuditsEachPurgeOnceAndOnlyAfterTheBytesAreGone) {
   append(3, "secret");
   const std::size_t node = follower();
   std::vector<std::string> events;
-  cluster.node(node).host().router().set_auditor([&](const auto& event) {
+  cluster.node(node).host().resources().audit = [&](const auto& event) {
     events.push_back(event.action + ": " + event.detail);
     EXPECT_THAT(files_with(node, fmt::format("secret{}", events.size())), IsEmpty());
-  });
+  };
   erase(1);
   advance(kPurge);
   trim(1);

@@ -170,7 +170,7 @@ class EvictionTest : public ::testing::Test {
   std::uint64_t trimmed(TrimCause::Kind kind) {
     std::uint64_t records = 0;
     for (std::size_t i = 0; i < cluster->size(); ++i) {
-      records += cluster->node(i).host().router().trimmed().records(kind);
+      records += cluster->node(i).host().resources().trimmed.records(kind);
     }
     return records;
   }

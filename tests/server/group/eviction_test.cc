@@ -28,6 +28,7 @@
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"
 #include "server/service/call.h"
@@ -721,9 +722,9 @@ TEST_F(EvictionTest, RetentionWaitsForAFooterAndThenObeysTheCurrentSetting) {
 TEST_F(EvictionTest, EachCauseIsReportedAtOnceAndThenHourly) {
   serve();
   const auto audited = std::make_shared<std::vector<std::string>>();
-  cluster->node(0).host().router().set_auditor([audited](const AutomaticDeletion& deletion) {
+  cluster->node(0).host().resources().audit = [audited](const AutomaticDeletion& deletion) {
     audited->push_back(deletion.action + " " + deletion.name);
-  });
+  };
   create("brief", kNever);
   set_retention("brief", 2 * kSecond);
   for (int i = 0; i < 3; ++i) {

@@ -84,9 +84,9 @@ class OffloadTest : public ::testing::Test {
     }
     ASSERT_TRUE(cluster->start_all());
     for (std::size_t i = 0; i < nodes; ++i) {
-      cluster->node(i).host().router().set_tier_cache(
+      cluster->node(i).host().resources().tier_cache =
           std::make_shared<TierCache>(std::make_unique<CheckedStore>(health, i),
-                                      net::Budget({.name = "memory", .units = 1 << 20}), 1 << 20));
+                                      net::Budget({.name = "memory", .units = 1 << 20}), 1 << 20);
     }
     key.stream = StreamId(cluster->make_stream(create_request("app"), GroupId(1)).value_or(0));
     greet(*cluster);

@@ -126,7 +126,7 @@ TEST_F(TierReadTest, MissingCorruptOrWrongBundleIsNeitherAGapNorAHalt) {
   tier->store->objects = intact;
   node->world.advance(TierCache::kGrace + 2 * kSecond);
   EXPECT_TRUE(has_batch(read(0), 0));
-  node->host().router().set_tier_cache(nullptr);
+  node->host().resources().tier_cache = nullptr;
   expect_retriable(0);
   EXPECT_FALSE(find({.at = tier->time_of(1)}));
 }
@@ -277,7 +277,7 @@ TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
     EXPECT_EQ(history.find_time(tier->key, tier->time_of(i), footers), Offset(2 * i));
     EXPECT_EQ(history.append_time_at(tier->key, Offset(2 * i - 1), footers), tier->time_of(i - 1));
   }
-  node->host().router().set_tier_cache(nullptr);
+  node->host().resources().tier_cache = nullptr;
   EXPECT_EQ(history.find_time(tier->key, tier->time_of(6), footers), Offset(8));
 }
 

@@ -22,6 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/http/exchange.h"
 #include "server/http/readiness.h"
@@ -65,7 +66,8 @@ class AuthenticatorTest : public ::testing::Test {
 
   MetadataCache metadata;
   const Router router{metadata};
-  ServiceContext node{.router = router, .info = {}, .address_of = {}};
+  const NodeResources resources{};
+  ServiceContext node{.router = router, .resources = resources, .info = {}, .address_of = {}};
   const Authenticator authenticator{node};
   const std::atomic<bool> stopping = false;
   // The user of the last request.

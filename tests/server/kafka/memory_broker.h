@@ -59,6 +59,7 @@ class MemoryBroker final : net::RequestHandler {
                const net::ServerSession::Options& options = {})
       : pass_time(std::move(pass)),
         context{.router = node.host().router(),
+                .resources = node.host().resources(),
                 .info = {},
                 .address_of = [](NodeId /*node*/) { return "sim:7400"; },
                 .thread_cpu_time = [this] { return cpu_time += cpu_step; }},

@@ -289,8 +289,9 @@ TEST_F(KafkaSessions, RejoiningMembersCannotExceedMemoryLimit) {
 
 TEST_F(KafkaSessions, OffsetsExpireAfterSevenIdleDays) {
   const auto audited = std::make_shared<std::vector<std::string>>();
-  node->host().router().set_auditor(
-      [audited](const auto& deletion) { audited->push_back(deletion.action); });
+  node->host().resources().audit = [audited](const auto& deletion) {
+    audited->push_back(deletion.action);
+  };
   ASSERT_EQ(first_of(client->call(commit_of(4))).error, Code::kNone);
   pass_hours(3 * 24);
   ASSERT_EQ(first_of(client->call(commit_of(5))).error, Code::kNone);

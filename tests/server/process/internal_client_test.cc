@@ -13,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/service/internal_client.h"
@@ -20,21 +21,26 @@
 namespace lignum::server {
 namespace {
 
+struct NodeWithoutGroups {
+  MetadataCache metadata;
+  Router router{metadata};
+  NodeResources resources;
+  ServiceContext context{.router = router, .resources = resources, .access = {.reachable = true}};
+};
+
 // A node that relays a read retries from the callback. A client destroyed there would join its own
 // thread.
 TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
-  MetadataCache metadata;
-  const Router router(metadata);
-  const ServiceContext node{.router = router, .access = {.reachable = true}};
+  NodeWithoutGroups node;
   std::latch released(1);
   std::latch replaced(1);
-  InternalClients clients(node, "127.0.0.1:1");
+  InternalClients clients(node.context, "127.0.0.1:1");
   const std::weak_ptr<net::AsioClient> first = clients.now().value();
   net::Call call;
   call.request.mutable_stat();
   call.done = [&](const net::CallResult&) {
     released.wait();
-    metadata.set_cluster_token(std::string(64, 'b'));
+    node.metadata.set_cluster_token(std::string(64, 'b'));
     EXPECT_TRUE(clients.now());
     EXPECT_FALSE(first.expired());
     replaced.count_down();
@@ -48,10 +54,8 @@ TEST(InternalClients, AClientMayBeReplacedFromItsOwnThread) {
 
 // Asio reports this with an exception, which used to end the process.
 TEST(InternalClients, FailsWithoutFileDescriptorsAndRecovers) {
-  const MetadataCache metadata;
-  const Router router(metadata);
-  const ServiceContext node{.router = router, .access = {.reachable = true}};
-  InternalClients clients(node, "127.0.0.1:1");
+  const NodeWithoutGroups node;
+  InternalClients clients(node.context, "127.0.0.1:1");
   rlimit before{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
   const rlimit none{.rlim_cur = 0, .rlim_max = before.rlim_max};

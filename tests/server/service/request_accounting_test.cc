@@ -41,9 +41,10 @@ class RequestAccounting : public testing::NodeTest {
   void SetUp() override {
     start();
     context = std::make_unique<ServiceContext>(
-        ServiceContext{.router = node->host().router(), .info = {}, .address_of = [](NodeId) {
-                         return std::string("peer:1");
-                       }});
+        ServiceContext{.router = node->host().router(),
+                       .resources = node->host().resources(),
+                       .info = {},
+                       .address_of = [](NodeId) { return std::string("peer:1"); }});
     context->budgets.memory = pool;
   }
 
@@ -73,7 +74,8 @@ TEST_F(RequestAccounting, ForwardedRecordsAreChargedWhenTheyArrive) {
 TEST_F(RequestAccounting, BatchesThatWaitForOneGroupLeaveMemoryForOtherGroups) {
   net::Budgets budgets = net::unlimited_budgets();
   budgets.internal_memory = net::Budget({.name = "internal memory", .units = 1'000'000});
-  const ServiceContext small{.router = context->router, .budgets = budgets};
+  const ServiceContext small{
+      .router = context->router, .resources = context->resources, .budgets = budgets};
   const std::uint64_t slow = create("slow");
   std::uint64_t other = slow;
   while (group_of(other, 0) == group_of(slow, 0)) other = create("app" + std::to_string(other));
