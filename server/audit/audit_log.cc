@@ -345,17 +345,15 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
   }
   if (group) {
     // Otherwise a client that is looking for the leader would leave an event on each node.
-    const auto back = std::make_shared<Reply<Done>>(std::move(reply));
-    const auto sent = router_.on_group(
-        *group, [this, ticket = std::move(ticket), deadline, back](DataGroup& data) {
+    return router_.on_group(
+        *group, std::move(reply),
+        [this, ticket = std::move(ticket), deadline](DataGroup& data, Reply<Done> back) {
           const Replica& replica = data.replica();
           if (replica.admitting())
-            return commit_event(ticket, std::nullopt, deadline, std::move(*back));
-          (*back)(std::unexpected(
+            return commit_event(ticket, std::nullopt, deadline, std::move(back));
+          back(std::unexpected(
               Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
         });
-    if (!sent) (*back)(std::unexpected(sent.error()));
-    return;
   }
   ticket->state = TicketState::kStarted;
   schema::AuditEvent event = ticket->event;

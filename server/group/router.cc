@@ -153,8 +153,7 @@ std::optional<NodeId> Router::other_replica_node(GroupId group) const {
   return others[next_replica_node_++ % others.size()];
 }
 
-std::expected<void, Refusal> Router::on_group(GroupId group,
-                                              std::move_only_function<void(DataGroup&)> use) const {
+std::expected<HostedGroup*, Refusal> Router::find_open(GroupId group) const {
   HostedGroup* const local_group = group == kMetaGroup ? nullptr : hosted_group(group);
   if (local_group == nullptr) {
     return std::unexpected(
@@ -168,26 +167,40 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
                                 .corruption = local_group->corruption(),
                                 .alone = metadata_.alone()}));
   }
+  return local_group;
+}
+
+void Router::with_group(GroupId group, Reply<DataGroup*> use) const {
+  const auto found = find_open(group);
+  if (!found) return use(std::unexpected(found.error()));
   // Use whichever Group is installed when the task runs.
-  local_group->env().post([local_group, use = std::move(use)]() mutable {
+  (*found)->env().post([local_group = *found, use = std::move(use)]() mutable {
     // A release during the call would need a delay far longer than any thread's. The request is
     // then dropped and times out.
+    if (!local_group->released()) use(local_group->data());
+  });
+}
+
+void Router::with_group_for(std::string account, GroupId group, Reply<DataGroup*> use) const {
+  with_group(group, [this, group, account = std::move(account),
+                     use = std::move(use)](std::expected<DataGroup*, Refusal> found) mutable {
+    HostedGroup* const local_group = hosted_group(group);
+    if (!found || local_group == nullptr || local_group->data() != *found)
+      return use(std::move(found));
+    // As above, the Group may be replaced or released during the wait.
+    local_group->env().run_in_slice(account, [local_group, use = std::move(use)]() mutable {
+      if (!local_group->released()) use(local_group->data());
+    });
+  });
+}
+
+std::expected<void, Refusal> Router::on_group(GroupId group,
+                                              std::move_only_function<void(DataGroup&)> use) const {
+  TRY_ASSIGN(local_group, find_open(group));
+  local_group->env().post([local_group, use = std::move(use)]() mutable {
     if (!local_group->released()) use(*local_group->data());
   });
   return {};
-}
-
-std::expected<void, Refusal> Router::on_group_for(
-    std::string account, GroupId group, std::move_only_function<void(DataGroup&)> use) const {
-  return on_group(group, [this, group, account = std::move(account),
-                          use = std::move(use)](DataGroup& data) mutable {
-    HostedGroup* const local_group = hosted_group(group);
-    if (local_group == nullptr || local_group->data() != &data) return use(data);
-    // As above, the Group may be replaced or released during the wait.
-    local_group->env().run_in_slice(account, [local_group, use = std::move(use)]() mutable {
-      if (!local_group->released()) use(*local_group->data());
-    });
-  });
 }
 
 void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {

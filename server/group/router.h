@@ -85,16 +85,26 @@ class Router {
   using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
-  // Runs `use` on the reactor of `group`. Otherwise returns a Refusal (an error with hints for the
-  // client) and does not call `use`. The error is kNotLeader, naming a node that should have a
-  // replica, if this node has none; kHalted if the group could not be opened; and kNotFound if the
-  // group does not exist.
+  // Calls `use` with `group`, on that group's reactor. If the group is not available, calls `use`
+  // at once with a Refusal (an error with hints for the client): kNotLeader, naming a node that
+  // should have a replica, if this node has none, or halted_error() if it could not be opened. If
+  // the group's files are closed before its reactor gets to the request, `use` is dropped.
+  void with_group(GroupId group, Reply<DataGroup*> use) const;
+  // Like with_group(), but in the time slice of `account` (Env::run_in_slice()). Later requests may
+  // therefore overtake it.
+  void with_group_for(std::string account, GroupId group, Reply<DataGroup*> use) const;
+  // Like with_group(), but passes a refusal to `reply`, and otherwise calls `use(group, reply)`.
+  template <class T, class Use>
+  void on_group(GroupId group, Reply<T> reply, Use use) const {
+    with_group(group, [reply = std::move(reply),
+                       use = std::move(use)](std::expected<DataGroup*, Refusal> found) mutable {
+      if (!found) return reply(std::unexpected(std::move(found).error()));
+      use(**found, std::move(reply));
+    });
+  }
+  // Like with_group(), for work that needs no reply. Returns the refusal if it is known at once.
   std::expected<void, Refusal> on_group(GroupId group,
                                         std::move_only_function<void(DataGroup&)> use) const;
-  // Like on_group(), but in the time slice of `account` (Env::run_in_slice()). Later calls of
-  // on_group() may therefore overtake it.
-  std::expected<void, Refusal> on_group_for(std::string account, GroupId group,
-                                            std::move_only_function<void(DataGroup&)> use) const;
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
   // dropped; nothing is served before it is open.
   void on_meta(std::move_only_function<void(MetaGroup&)> use) const;
@@ -122,6 +132,8 @@ class Router {
   [[nodiscard]] Now now() const;
 
  private:
+  // Returns a HostedGroup that has a DataGroup.
+  [[nodiscard]] std::expected<HostedGroup*, Refusal> find_open(GroupId group) const;
   [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
       EXCLUDES(mutex_);
 

@@ -15,6 +15,7 @@
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
+#include "server/group/requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
 #include "server/kafka/request_context.h"
@@ -58,11 +59,13 @@ void with_coordinator(
           then(std::move(**decision));
         }
       });
-  // If the group is not here, `back` reports that.
-  [[maybe_unused]] const auto sent = exchange.router().on_group_for(
+  exchange.router().with_group_for(
       exchange.link().account, home->group,
       [key = home->key, account = exchange.link().account, leadership, use = std::move(use),
-       back = std::move(back)](DataGroup& group) mutable {
+       back = std::move(back)](const std::expected<DataGroup*, Refusal>& found) mutable {
+        // If the group is not here, the destructor of `back` reports that.
+        if (!found) return;
+        DataGroup& group = **found;
         if (leadership == Leadership::kAssumed)
           return use(group.coordinator(), key, std::move(back));
         read_coordinator(group, std::move(account),

@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <memory>
 #include <optional>
 #include <utility>
 
@@ -201,19 +200,16 @@ void serve_append(const ServiceContext& context, Call call, Respond respond) {
       .account = std::move(call.account.name),
       .not_before = call.not_before};
   if (wanted.has_expected_offset()) request.expected_offset = Offset(wanted.expected_offset());
-  // Shared with the refusal below; exactly one of the two paths uses it.
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto reply = [&router, back, shard, section,
-                      shards = (*stream)->growths.empty() ? 0 : (*stream)->shards.size()](
-                         const std::expected<AppendOutcome, Refusal>& outcome) {
-    if (outcome) return (*back)(encode(*outcome, shards));
-    (*back)(for_shard(router, shard, section, failure(outcome.error())));
+  Reply<AppendOutcome> reply = [&router, respond = std::move(respond), shard, section,
+                                shards = (*stream)->growths.empty() ? 0 : (*stream)->shards.size()](
+                                   const std::expected<AppendOutcome, Refusal>& outcome) mutable {
+    if (outcome) return respond(encode(*outcome, shards));
+    respond(for_shard(router, shard, section, failure(outcome.error())));
   };
-  const auto sent = router.on_group(
-      section.group, [request = std::move(request), reply](DataGroup& data_group) mutable {
-        data_group.append(std::move(request), reply);
-      });
-  if (!sent) reply(std::unexpected(sent.error()));
+  router.on_group(section.group, std::move(reply),
+                  [request = std::move(request)](DataGroup& data, auto back) mutable {
+                    data.append(std::move(request), std::move(back));
+                  });
 }
 
 }  // namespace lignum::server

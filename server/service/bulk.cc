@@ -99,9 +99,11 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void begin() {
     for (int i = 0; i < request_.shards_size(); ++i) reply_.add_results();
-    const auto sent = context_.router.on_group_for(
+    context_.router.with_group_for(
         call_.account.name, GroupId(request_.group()),
-        [self = shared_from_this()](DataGroup& group) {
+        [self = shared_from_this()](const std::expected<DataGroup*, Refusal>& found) {
+          if (!found) return self->respond_(failure(found.error()));
+          DataGroup& group = **found;
           const wire::BulkRequest& request = self->request_;
           if (!request.has_scan() && !request.offsets().linearizable()) {
             return request.has_read() ? self->begin_reads(group) : self->find_offsets(group);
@@ -117,7 +119,6 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
                         failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
                   }));
         });
-    if (!sent) respond_(failure(sent.error()));
   }
 
  private:
@@ -582,20 +583,18 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
       .account = call.account.name,
       .canceled = call.cancelled};
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
-  const auto back = std::make_shared<Reply<WatchOutcome>>(
-      [&context, caller = call.caller, access,
-       respond = std::move(respond)](std::expected<WatchOutcome, Refusal> outcome) mutable {
-        if (!outcome) return respond(failure(outcome.error()));
+  auto reply = reply_with<WatchOutcome>(
+      std::move(respond), [&context, caller = call.caller, access](WatchOutcome outcome) {
         const std::uint32_t current = access_version(context, caller);
-        if (current != access) outcome = {.closed_time = outcome->closed_time, .reset = true};
-        respond(encode_watch(*outcome, current));
+        if (current != access) outcome = {.closed_time = outcome.closed_time, .reset = true};
+        return encode_watch(outcome, current);
       });
-  const auto sent =
-      router.on_group_for(call.account.name, GroupId(wanted.group()),
-                          [request = std::move(request), back](DataGroup& group) mutable {
-                            group.changes().watch(std::move(request), std::move(*back));
-                          });
-  if (!sent) (*back)(std::unexpected(sent.error()));
+  router.with_group_for(call.account.name, GroupId(wanted.group()),
+                        [request = std::move(request), reply = std::move(reply)](
+                            const std::expected<DataGroup*, Refusal>& found) mutable {
+                          if (!found) return reply(std::unexpected(found.error()));
+                          (*found)->changes().watch(std::move(request), std::move(reply));
+                        });
 }
 
 }  // namespace lignum::server

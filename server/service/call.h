@@ -5,11 +5,13 @@
 
 #include <atomic>
 #include <cstddef>
+#include <expected>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
@@ -82,6 +84,15 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 // request.
 [[nodiscard]] ServiceReply failure(const Error& error);
 [[nodiscard]] ServiceReply failure(const Refusal& refusal);
+
+// Returns a Reply that responds with the failure() of a refusal, or else with `encode(result)`.
+template <class T, class Encode>
+[[nodiscard]] Reply<T> reply_with(Respond respond, Encode encode) {
+  return [respond = std::move(respond),
+          encode = std::move(encode)](std::expected<T, Refusal> outcome) mutable {
+    respond(outcome ? encode(*std::move(outcome)) : failure(outcome.error()));
+  };
+}
 
 // Returns at most the first `bytes_max` bytes of a UTF-8 text, without a partial character. Adds
 // "..." if something was cut.

@@ -10,7 +10,6 @@
 #include <expected>
 #include <functional>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -347,28 +346,29 @@ std::optional<ConsumerGroupLocation> home_for(const wire::ConsumersRequest& requ
 // Called on the reactor of `group`.
 void commit_in_group(DataGroup& group, const ConsumerKey& key, CursorCommit commit,
                      std::string user, const std::string& account, Router::TablePtr table,
-                     std::shared_ptr<Respond> back) {
+                     Respond respond) {
   // A deposed leader would compare with old offsets, and stop the reader for no reason.
   read_coordinator(
       group, account,
       [&group, key, commit = std::move(commit), user = std::move(user), table = std::move(table),
-       back = std::move(back)](CoordinatorResult<void> current) {
-        if (!current) return (*back)(reply_to_decision(current, group));
+       respond = std::move(respond)](CoordinatorResult<void> current) mutable {
+        if (!current) return respond(reply_to_decision(current, group));
         const ConsumerGroupView view = group.coordinator().view(key).value_or(ConsumerGroupView());
         // If there are members, the coordinator's refusal is the better explanation.
         if (view.members.members().empty()) {
           if (const auto unmoved = commit.check(view.offsets, *table); !unmoved)
-            return (*back)(failure(unmoved.error()));
+            return respond(failure(unmoved.error()));
         }
         group.coordinator().commit(
             key, {.user = user}, commit.offsets(),
-            [&group, back, skipped = commit.skipped()](CoordinatorResult<void> decision) {
+            [&group, respond = std::move(respond),
+             skipped = commit.skipped()](CoordinatorResult<void> decision) mutable {
               ServiceReply reply = reply_to_decision(decision, group);
               if (decision) {
                 reply.response.mutable_consumers()->mutable_skipped()->Add(skipped.begin(),
                                                                            skipped.end());
               }
-              (*back)(std::move(reply));
+              respond(std::move(reply));
             });
       });
 }
@@ -379,15 +379,15 @@ void serve_cursor_commit(const ServiceContext& context, const Call& call,
   const wire::SetConsumerOffsets& request = call.request.consumers().commit();
   if (const auto allowed = check_streams_readable(context, call, request, *table); !allowed)
     return respond(failure(allowed.error()));
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = context.router.on_group(
+  context.router.with_group(
       home.group,
       [key = home.key, commit = CursorCommit(request, *table), account = call.account.name,
        user = acting_user_name(*context.metadata.users(), call.caller), table,
-       back](DataGroup& group) mutable {
-        commit_in_group(group, key, std::move(commit), std::move(user), account, table, back);
+       respond = std::move(respond)](const std::expected<DataGroup*, Refusal>& found) mutable {
+        if (!found) return respond(failure(found.error()));
+        commit_in_group(**found, key, std::move(commit), std::move(user), account, table,
+                        std::move(respond));
       });
-  if (!sent) (*back)(failure(sent.error()));
 }
 
 void call_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
@@ -398,8 +398,7 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
     return serve_cursor_commit(context, call, *home, table, std::move(respond));
   auto offsets = offsets_to_set(context, call, *table);
   if (!offsets) return respond(failure(offsets.error()));
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = context.router.on_group_for(
+  context.router.with_group_for(
       call.account.name, home->group,
       [key = home->key, request = call.request.consumers(), offsets = *std::move(offsets),
        account = call.account.name, memory = call.memory,
@@ -408,26 +407,29 @@ void call_coordinator(const ServiceContext& context, const Call& call, Router::T
                                                  Permission::kGroup),
                         .stream = visible_streams(context.router, context.access, call.caller)},
        user = acting_user_name(*context.metadata.users(), call.caller), table = std::move(table),
-       back](DataGroup& group) {
-        const auto callback = [&group, back](CoordinatorResult<void> decision) {
-          (*back)(reply_to_decision(decision, group));
-        };
+       respond = std::move(respond)](const std::expected<DataGroup*, Refusal>& found) mutable {
+        if (!found) return respond(failure(found.error()));
+        DataGroup& group = **found;
         Coordinator& coordinator = group.coordinator();
-        if (request.has_forget()) return coordinator.forget(key, callback);
-        if (request.has_set_offsets())
-          return coordinator.commit(key, {.user = user}, offsets, callback);
+        if (request.has_forget() || request.has_set_offsets()) {
+          auto decided = [&group,
+                          respond = std::move(respond)](CoordinatorResult<void> decision) mutable {
+            respond(reply_to_decision(decision, group));
+          };
+          if (request.has_forget()) return coordinator.forget(key, std::move(decided));
+          return coordinator.commit(key, {.user = user}, offsets, std::move(decided));
+        }
         read_coordinator(
             group, account,
-            [&coordinator, key, memory, list = request.list(), visible, table, callback,
-             back](CoordinatorResult<void> current) {
-              if (!current) return callback(current);
-              (*back)(page_reply(list.fair()
+            [&group, &coordinator, key, memory, list = request.list(), visible, table,
+             respond = std::move(respond)](CoordinatorResult<void> current) mutable {
+              if (!current) return respond(reply_to_decision(current, group));
+              respond(page_reply(list.fair()
                                      ? fair_page(coordinator, key.home, visible, *table)
                                      : list_page(coordinator, key, list.after(), visible, *table),
                                  memory.get()));
             });
       });
-  if (!sent) (*back)(failure(sent.error()));
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <functional>
 #include <map>
 #include <memory>
@@ -24,6 +25,7 @@
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
 #include "server/group/disk_limit.h"
+#include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
 #include "server/service/group_growth.h"
@@ -150,12 +152,11 @@ void measure_node(const ServiceContext& context, const net::Account& account,
   for (const auto& [id, hosted_group] : *hosted_groups) {
     GroupPart& part = groups->parts[index++];
     part.replica.set_group(id.value());
-    const auto sent =
-        context.router.on_group_for(account.name, id, [groups, stream, &part](DataGroup& group) {
-          measure_group(group, stream, part);
+    context.router.with_group_for(
+        account.name, id, [groups, stream, &part](const std::expected<DataGroup*, Refusal>& found) {
+          if (found) measure_group(**found, stream, part);
           groups->one_done();
         });
-    if (!sent) groups->one_done();
   }
   groups->one_done();
 }

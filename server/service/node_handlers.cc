@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <expected>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -30,6 +31,7 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
+#include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
 #include "server/group/tier_usage.h"
@@ -403,8 +405,15 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
     storage::SpaceAccounts& accounts = stat->accounts.at(static_cast<std::size_t>(next));
     wire::GroupStatus& group = *reply.mutable_groups(next++);
     group.set_group(id.value());
-    const auto sent = router.on_group_for(
-        call.account.name, id, [stat, &group, &accounts](const DataGroup& data) {
+    router.with_group_for(
+        call.account.name, id,
+        [stat, hosted_group, &group, &accounts](const std::expected<DataGroup*, Refusal>& found) {
+          if (!found) {
+            group.set_role("halted");
+            group.set_corruption(cut_text(hosted_group->corruption(), stat->corruption_bytes_max));
+            return stat->one_done();
+          }
+          const DataGroup& data = **found;
           const ReplicaStatus status = data.status();
           accounts = status.usage.accounts;
           stat->segment_memory_bytes += status.usage.memory_bytes;
@@ -420,11 +429,6 @@ void serve_stat(const ServiceContext& context, const Call& call, Respond respond
           if (data.is_compression_behind()) ++stat->groups_behind;
           stat->one_done();
         });
-    if (!sent) {
-      group.set_role("halted");
-      group.set_corruption(cut_text(hosted_group->corruption(), stat->corruption_bytes_max));
-      stat->one_done();
-    }
   }
 }
 

@@ -129,19 +129,16 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
   request.canceled = context.cancelled;
   request.abandoned = context.closed;
   if (wanted.has_close_us()) request.close = wall_time(wanted.close_us());
-  const auto back = std::make_shared<Reply<ReadOutcome>>(
-      [job, respond = std::move(respond)](std::expected<ReadOutcome, Refusal> outcome) mutable {
-        if (!outcome) return respond(failure(outcome.error()));
-        ServiceReply result;
-        encode_read(*std::move(outcome), job ? job->counts() : Payload(),
-                    *result.response.mutable_read(), result.payload);
-        respond(std::move(result));
-      });
-  const auto sent =
-      router.on_group(group, [request = std::move(request), back](DataGroup& data_group) {
-        data_group.read(request, std::move(*back));
-      });
-  if (!sent) (*back)(std::unexpected(sent.error()));
+  auto reply = reply_with<ReadOutcome>(std::move(respond), [job](ReadOutcome outcome) {
+    ServiceReply result;
+    encode_read(std::move(outcome), job ? job->counts() : Payload(),
+                *result.response.mutable_read(), result.payload);
+    return result;
+  });
+  router.on_group(group, std::move(reply),
+                  [request = std::move(request)](DataGroup& data, auto back) {
+                    data.read(request, std::move(back));
+                  });
 }
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
@@ -156,14 +153,12 @@ void serve_offsets(const Router& router, GroupId group, const wire::OffsetsReque
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();
   request.with_splits = wanted.with_splits();
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [&router, request, back](DataGroup& data_group) {
-    data_group.offsets(
-        request, [&router, back](const std::expected<OffsetsOutcome, Refusal>& outcome) {
-          (*back)(outcome ? encode(*outcome, router.now().wall) : failure(outcome.error()));
-        });
+  auto reply = reply_with<OffsetsOutcome>(
+      std::move(respond),
+      [&router](const OffsetsOutcome& outcome) { return encode(outcome, router.now().wall); });
+  router.on_group(group, std::move(reply), [request](DataGroup& data, auto back) {
+    data.offsets(request, std::move(back));
   });
-  if (!sent) (*back)(failure(sent.error()));
 }
 
 namespace {
@@ -231,39 +226,36 @@ ServiceReply encode(const Router& router, const Group& group, const GroupStatePa
 }
 
 void read(const Router& router, Group& group, const wire::ReadGroupRequest& wanted,
-          MonotonicTime deadline, const std::string& cluster_key,
-          const std::shared_ptr<Respond>& back) {
+          MonotonicTime deadline, const std::string& cluster_key, Respond respond) {
   GroupBackupReader& reader = group.group_reader();
   if (wanted.has_batches()) {
     const GroupBatchesRequest request{.after = wall_time(wanted.batches().after_us()),
                                       .until = wall_time(wanted.batches().until_us()),
                                       .deadline = deadline};
-    const auto respond = [back](std::expected<GroupBatches, Refusal> found) {
-      (*back)(found ? encode(std::move(*found)) : failure(found.error()));
-    };
+    auto reply = reply_with<GroupBatches>(
+        std::move(respond), [](GroupBatches found) { return encode(std::move(found)); });
     auto* const data = dynamic_cast<DataGroup*>(&group);
     if (data == nullptr || !wanted.batches().with_offloaded())
-      return reader.batches(request, respond);
-    return read_all_batches(*data, request, respond);
+      return reader.batches(request, std::move(reply));
+    return read_all_batches(*data, request, std::move(reply));
   }
   if (wanted.has_state()) {
-    return reader.state(
-        wanted.state().after_key(), deadline,
-        [&router, &group, back, cluster_key](const std::expected<GroupStatePage, Refusal>& page) {
-          (*back)(page ? encode(router, group, *page, cluster_key) : failure(page.error()));
-        });
+    const auto encode_page = [&router, &group, cluster_key](const GroupStatePage& page) {
+      return encode(router, group, page, cluster_key);
+    };
+    return reader.state(wanted.state().after_key(), deadline,
+                        reply_with<GroupStatePage>(std::move(respond), encode_page));
   }
-  reader.closed_time(
-      deadline, [&group, back, now = reader.now()](const std::expected<WallTime, Refusal>& time) {
-        if (!time) return (*back)(failure(time.error()));
-        ServiceReply result;
-        result.response.mutable_read_group()->set_closed_time_us(to_micros(*time));
-        result.response.mutable_read_group()->set_now_us(to_micros(now));
-        if (const auto leader = group.leader()) {
-          result.response.mutable_read_group()->set_leader_node(leader->value());
-        }
-        (*back)(std::move(result));
-      });
+  const auto encode_time = [&group, now = reader.now()](WallTime time) {
+    ServiceReply result;
+    result.response.mutable_read_group()->set_closed_time_us(to_micros(time));
+    result.response.mutable_read_group()->set_now_us(to_micros(now));
+    if (const auto leader = group.leader()) {
+      result.response.mutable_read_group()->set_leader_node(leader->value());
+    }
+    return result;
+  };
+  reader.closed_time(deadline, reply_with<WallTime>(std::move(respond), encode_time));
 }
 
 ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest) {
@@ -335,22 +327,35 @@ std::uint64_t newly_lost(const TierTable& tier, const schema::PublishBundles& co
   return lost;
 }
 
-void serve_tier(const ServiceContext& context, const Call& call,
-                const std::shared_ptr<Respond>& back) {
+void serve_tier(const ServiceContext& context, const Call& call, Respond respond) {
   const wire::ReadGroupRequest& request = call.request.read_group();
   // The backup has seen the level in the metadata, so this node is about to reach it.
   if (const auto level = context.metadata.require_feature_level(kTieringLevel, "tiered storage");
       !level)
-    return (*back)(failure(Error(Errc::kUnavailable, level.error().message())));
+    return respond(failure(Error(Errc::kUnavailable, level.error().message())));
   const Bytes bytes = request.publish().empty() ? call.payload.bytes()
                                                 : std::as_bytes(std::span(request.publish()));
   schema::PublishBundles command;
   if (bytes.size() > GroupBackupReader::kBytesMax || !parse_proto(command, bytes))
-    return (*back)(
+    return respond(
         failure(Error(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB")));
-  const auto published = [&context, back, group = request.group(), user = call.account.name](
-                             std::uint64_t lost, const std::expected<WallTime, Refusal>& version) {
-    if (!version) return (*back)(failure(version.error()));
+  if (request.has_tier_from()) {
+    auto listed =
+        reply_with<schema::BundleList>(std::move(respond), [](const schema::BundleList& page) {
+          ServiceReply result;
+          result.response.mutable_read_group();
+          const std::string text = page.SerializeAsString();
+          result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
+          return result;
+        });
+    return context.router.on_group(
+        GroupId(request.group()), std::move(listed),
+        [from = request.tier_from(), deadline = call.deadline](DataGroup& data, auto back) {
+          read_sublists(data, from, deadline, std::move(back));
+        });
+  }
+  const auto published = [&context, group = request.group(), user = call.account.name](
+                             std::uint64_t lost, WallTime version) {
     if (lost > 0) {
       context.resources.audit(
           {.action = "accept loss",
@@ -358,56 +363,51 @@ void serve_tier(const ServiceContext& context, const Call& call,
            .detail = fmt::format("a backup by {} gave up {} lost records", user, lost)});
     }
     ServiceReply result;
-    result.response.mutable_read_group()->set_tier_version_us(to_micros(*version));
-    (*back)(std::move(result));
+    result.response.mutable_read_group()->set_tier_version_us(to_micros(version));
+    return result;
   };
-  const auto listed = [back](const std::expected<schema::BundleList, Refusal>& page) {
-    if (!page) return (*back)(failure(page.error()));
-    ServiceReply result;
-    result.response.mutable_read_group();
-    const std::string text = page->SerializeAsString();
-    result.payload.push_back(Payload::copy_of(std::as_bytes(std::span(text))));
-    (*back)(std::move(result));
-  };
-  const auto sent = context.router.on_group(
-      GroupId(request.group()), [request, command = std::move(command), deadline = call.deadline,
-                                 published, listed](DataGroup& group) mutable {
-        if (request.has_tier_from())
-          return read_sublists(group, request.tier_from(), deadline, listed);
-        const std::uint64_t lost = newly_lost(group.state().tier(), command);
-        publish_sublists(group, std::move(command), deadline, std::bind_front(published, lost));
+  context.router.with_group(
+      GroupId(request.group()),
+      [command = std::move(command), deadline = call.deadline, published,
+       respond = std::move(respond)](const std::expected<DataGroup*, Refusal>& found) mutable {
+        if (!found) return respond(failure(found.error()));
+        const std::uint64_t lost = newly_lost((*found)->state().tier(), command);
+        publish_sublists(
+            **found, std::move(command), deadline,
+            reply_with<WallTime>(std::move(respond), std::bind_front(published, lost)));
       });
-  if (!sent) (*back)(failure(sent.error()));
 }
 
 }  // namespace
 
 void serve_read_group(const ServiceContext& context, const Call& call, Respond respond) {
   const Router& router = context.router;
-  if (call.request.read_group().has_sign()) {
-    return respond(sign_backup_digest(context.info, call.request.read_group().sign()));
-  }
-  auto back = std::make_shared<Respond>(std::move(respond));
   const wire::ReadGroupRequest& request = call.request.read_group();
-  if (request.has_probe()) return serve_tier_probe(context, call, back);
-  if (request.has_publish() || request.has_tier_from()) return serve_tier(context, call, back);
-  const auto use = [&router, wanted = call.request.read_group(), deadline = call.deadline,
-                    cluster_key = context.info.cluster_key(), back](Group& group) {
-    read(router, group, wanted, deadline, cluster_key, back);
+  if (request.has_sign()) return respond(sign_backup_digest(context.info, request.sign()));
+  if (request.has_probe())
+    return serve_tier_probe(context, call, std::make_shared<Respond>(std::move(respond)));
+  if (request.has_publish() || request.has_tier_from())
+    return serve_tier(context, call, std::move(respond));
+  const auto use = [&router, request, deadline = call.deadline,
+                    cluster_key = context.info.cluster_key()](Group& group, Respond back) {
+    read(router, group, request, deadline, cluster_key, std::move(back));
   };
-  const GroupId group(call.request.read_group().group());
-  if (group == kMetaGroup) return router.on_meta(use);
-  const auto pause = [holder = request.pause_holder(),
-                      duration = request.pause_compaction_ms() * kMillisecond,
-                      back](DataGroup& data) {
-    const auto paused = data.pause_compaction(holder, duration);
+  const GroupId group(request.group());
+  if (group == kMetaGroup) {
+    return router.on_meta([use, respond = std::move(respond)](Group& meta) mutable {
+      use(meta, std::move(respond));
+    });
+  }
+  router.with_group(group, [use, request, respond = std::move(respond)](
+                               const std::expected<DataGroup*, Refusal>& found) mutable {
+    if (!found) return respond(failure(found.error()));
+    if (!request.has_pause_compaction_ms()) return use(**found, std::move(respond));
+    const auto paused = (*found)->pause_compaction(request.pause_holder(),
+                                                   request.pause_compaction_ms() * kMillisecond);
     ServiceReply result;
     result.response.mutable_read_group();
-    (*back)(paused ? std::move(result) : failure(paused.error()));
-  };
-  const auto sent = request.has_pause_compaction_ms() ? router.on_group(group, pause)
-                                                      : router.on_group(group, use);
-  if (!sent) (*back)(failure(sent.error()));
+    respond(paused ? std::move(result) : failure(paused.error()));
+  });
 }
 
 }  // namespace lignum::server

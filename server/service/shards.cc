@@ -316,7 +316,6 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
 void serve_section(const ServiceContext& context, Call call, Respond respond) {
   const Router& router = context.router;
   const wire::SectionRequest& request = call.request.section();
-  const auto back = std::make_shared<Respond>(std::move(respond));
   if (request.has_load()) {
     const auto table = router.table();
     std::optional<StreamId> stream;
@@ -324,35 +323,36 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
       const net::StreamRoute* const known = table->find(request.load().stream());
       stream = known == nullptr ? StreamId() : known->id;
     }
+    const auto back = std::make_shared<Respond>(std::move(respond));
     return measure_node(context, call.account, stream, [back](wire::NodeLoad load) {
       ServiceReply response;
       *response.response.mutable_section()->mutable_load() = std::move(load);
       (*back)(std::move(response));
     });
   }
-  const auto reply = [back](const std::expected<Done, Refusal>& outcome) {
-    if (!outcome) return (*back)(failure(outcome.error()));
+  auto reply = reply_with<Done>(std::move(respond), [](Done /*done*/) {
     ServiceReply response;
     response.response.mutable_section();
-    (*back)(std::move(response));
-  };
+    return response;
+  });
   const GroupId group(call.request.group());
   const MonotonicTime deadline = call.deadline;
   if (group == kMetaGroup) {
     if (!is_section_report(call.payload.bytes())) {
       return reply(refuse(Errc::kInvalidArgument, "the payload is not the report of a section"));
     }
-    return router.on_meta([command = std::move(call.payload), deadline, reply](MetaGroup& meta) {
-      meta.change_moves(command, deadline, reply);
+    return router.on_meta([command = std::move(call.payload), deadline,
+                           reply = std::move(reply)](MetaGroup& meta) mutable {
+      meta.change_moves(command, deadline, std::move(reply));
     });
   }
-  const auto sent = router.on_group(
-      group, [request, command = std::move(call.payload), deadline, reply](DataGroup& data) {
+  router.on_group(
+      group, std::move(reply),
+      [request, command = std::move(call.payload), deadline](DataGroup& data, auto back) {
         if (request.has_offer_us())
-          return data.mover().offer(wall_time(request.offer_us()), deadline, reply);
-        data.mover().take(command, deadline, reply);
+          return data.mover().offer(wall_time(request.offer_us()), deadline, std::move(back));
+        data.mover().take(command, deadline, std::move(back));
       });
-  if (!sent) reply(std::unexpected(sent.error()));
 }
 
 }  // namespace lignum::server

@@ -240,13 +240,28 @@ PendingStatus locate_shard(const Router& router, const net::StreamRoute& stream,
           .has_older = sections.size() > 1};
 }
 
+void describe_refused(const Refusal& refusal, wire::ShardStatus& status, Description& description) {
+  description.note_refusal(status.shard(), refusal);
+  if (refusal.leader) {
+    status.set_elsewhere(true);
+  } else {
+    encode_unavailable(refusal, description.error_bytes_max, status);
+  }
+  description.one_done();
+}
+
 // Fills in the shards of one group.
 void describe_shards(const Router& router, GroupId id, const std::vector<PendingStatus>& shards,
                      const std::shared_ptr<Description>& description) {
-  const auto sent = router.on_group_for(
-      description->account, id, [&router, description, shards](DataGroup& group) {
+  router.with_group_for(
+      description->account, id,
+      [&router, description, shards](const std::expected<DataGroup*, Refusal>& found) {
         for (const auto& [status, stored, has_older] : shards) {
-          const auto outcome = group.shard_status(stored);
+          if (!found) {
+            describe_refused(found.error(), *status, *description);
+            continue;
+          }
+          const auto outcome = (*found)->shard_status(stored);
           // A refusal makes the client retry until its deadline, but a dropped shard stays closed.
           if (!outcome && outcome.error().error.code() != Errc::kNotFound)
             description->note_refusal(status->shard(), outcome.error());
@@ -258,16 +273,6 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
           }
         }
       });
-  if (sent) return;
-  for (const PendingStatus& shard : shards) {
-    description->note_refusal(shard.status->shard(), sent.error());
-    if (sent.error().leader) {
-      shard.status->set_elsewhere(true);
-    } else {
-      encode_unavailable(sent.error(), description->error_bytes_max, *shard.status);
-    }
-    description->one_done();
-  }
 }
 
 // Describes a stream from the local metadata.
@@ -355,18 +360,16 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
     cause = {.kind = TrimCause::Kind::kDiskLimit,
              .evidence = "a node with newer records of the shard exceeded limits.disk"};
   }
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [shard, cause, before = Offset(wanted.before_offset()),
-                                            deadline, back](DataGroup& data_group) {
-    data_group.trim(shard, before, cause, deadline,
-                    [back](const std::expected<TrimOutcome, Refusal>& outcome) {
-                      if (!outcome) return (*back)(failure(outcome.error()));
-                      ServiceReply result;
-                      result.response.mutable_trim()->set_start_offset(outcome->start.value());
-                      (*back)(std::move(result));
-                    });
+  auto reply = reply_with<TrimOutcome>(std::move(respond), [](const TrimOutcome& outcome) {
+    ServiceReply result;
+    result.response.mutable_trim()->set_start_offset(outcome.start.value());
+    return result;
   });
-  if (!sent) (*back)(failure(sent.error()));
+  router.on_group(group, std::move(reply),
+                  [shard, cause, before = Offset(wanted.before_offset()), deadline](DataGroup& data,
+                                                                                    auto back) {
+                    data.trim(shard, before, cause, deadline, std::move(back));
+                  });
 }
 
 Result<OffsetSet> offsets_to_erase(const wire::EraseRequest& wanted) {
@@ -397,16 +400,13 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
         fmt::format("cleanup.policy of '{}' includes compact, so its records cannot be erased",
                     stream->name))));
   }
-  auto back = std::make_shared<Respond>(std::move(respond));
-  const auto sent = router.on_group(group, [request, back](DataGroup& data_group) {
-    data_group.erase(request, [back](const std::expected<Done, Refusal>& outcome) {
-      if (!outcome) return (*back)(failure(outcome.error()));
-      ServiceReply result;
-      result.response.mutable_erase();
-      (*back)(std::move(result));
-    });
+  auto reply = reply_with<Done>(std::move(respond), [](Done /*done*/) {
+    ServiceReply result;
+    result.response.mutable_erase();
+    return result;
   });
-  if (!sent) (*back)(failure(sent.error()));
+  router.on_group(group, std::move(reply),
+                  [request](DataGroup& data, auto back) { data.erase(request, std::move(back)); });
 }
 
 namespace {

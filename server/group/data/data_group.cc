@@ -357,11 +357,10 @@ bool DataGroup::serve_first() {
 
 void DataGroup::forward(Queued append, const net::Section& successor) {
   append.request.shard = net::stored_key(net::shard_of(append.request.shard), successor.number);
-  const auto shared = std::make_shared<Queued>(std::move(append));
-  const auto sent = router_.on_group(successor.group, [shared](DataGroup& next) {
-    next.append(std::move(shared->request), std::move(shared->reply));
-  });
-  if (!sent) shared->reply(std::unexpected(sent.error()));
+  router_.on_group(successor.group, std::move(append.reply),
+                   [request = std::move(append.request)](DataGroup& next, auto reply) mutable {
+                     next.append(std::move(request), std::move(reply));
+                   });
 }
 
 void DataGroup::sweep_queue(const Now& now) {

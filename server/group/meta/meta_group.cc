@@ -477,12 +477,13 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
         if (*alive) answered(std::move(outcome));
       });
     };
-    const auto sent = router_.on_group(
-        group, [ask, settings, back](DataGroup& data_group) { ask(data_group, settings, back); });
-    if (sent) continue;
-    // A group without a local replica is led and reconciled elsewhere.
-    const bool elsewhere = sent.error().error.code() == Errc::kNotLeader;
-    back(elsewhere ? std::expected<Done, Refusal>(Done{}) : std::unexpected(sent.error()));
+    router_.with_group(
+        group, [ask, settings, back](const std::expected<DataGroup*, Refusal>& found) {
+          if (found) return ask(**found, settings, back);
+          // A group without a local replica is led and reconciled elsewhere.
+          const bool elsewhere = found.error().error.code() == Errc::kNotLeader;
+          back(elsewhere ? std::expected<Done, Refusal>(Done{}) : std::unexpected(found.error()));
+        });
   }
 }
 
