@@ -153,14 +153,15 @@ std::optional<NodeId> Router::other_replica_node(GroupId group) const {
   return others[next_replica_node_++ % others.size()];
 }
 
+Refusal Router::no_replica(GroupId group) const {
+  return {.error = Error(Errc::kNotLeader, fmt::format("node {} has no replica of group {}",
+                                                       node_.value(), group.value())),
+          .leader = other_replica_node(group)};
+}
+
 std::expected<HostedGroup*, Refusal> Router::find_open(GroupId group) const {
   HostedGroup* const local_group = group == kMetaGroup ? nullptr : hosted_group(group);
-  if (local_group == nullptr) {
-    return std::unexpected(
-        Refusal{.error = Error(Errc::kNotLeader, fmt::format("node {} has no replica of group {}",
-                                                             node_.value(), group.value())),
-                .leader = other_replica_node(group)});
-  }
+  if (local_group == nullptr) return std::unexpected(no_replica(group));
   if (local_group->group() == nullptr) {
     return refuse(halted_error({.node = node_,
                                 .group = group,
@@ -170,14 +171,18 @@ std::expected<HostedGroup*, Refusal> Router::find_open(GroupId group) const {
   return local_group;
 }
 
+std::expected<DataGroup*, Refusal> Router::current_data(const HostedGroup& local_group) const {
+  // While a request waits for the reactor, a repair may install another Group, or the replica may
+  // be removed from this node. The latter leaves a grace period, but a stalled thread can miss it.
+  if (local_group.released()) return std::unexpected(no_replica(local_group.id()));
+  return local_group.data();
+}
+
 void Router::with_group(GroupId group, Reply<DataGroup*> use) const {
   const auto found = find_open(group);
   if (!found) return use(std::unexpected(found.error()));
-  // Use whichever Group is installed when the task runs.
-  (*found)->env().post([local_group = *found, use = std::move(use)]() mutable {
-    // A release during the call would need a delay far longer than any thread's. The request is
-    // then dropped and times out.
-    if (!local_group->released()) use(local_group->data());
+  (*found)->env().post([this, local_group = *found, use = std::move(use)]() mutable {
+    use(current_data(*local_group));
   });
 }
 
@@ -187,9 +192,8 @@ void Router::with_group_for(std::string account, GroupId group, Reply<DataGroup*
     HostedGroup* const local_group = hosted_group(group);
     if (!found || local_group == nullptr || local_group->data() != *found)
       return use(std::move(found));
-    // As above, the Group may be replaced or released during the wait.
-    local_group->env().run_in_slice(account, [local_group, use = std::move(use)]() mutable {
-      if (!local_group->released()) use(local_group->data());
+    local_group->env().run_in_slice(account, [this, local_group, use = std::move(use)]() mutable {
+      use(current_data(*local_group));
     });
   });
 }

@@ -85,10 +85,11 @@ class Router {
   using InternalClient = std::function<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
-  // Calls `use` with `group`, on that group's reactor. If the group is not available, calls `use`
-  // at once with a Refusal (an error with hints for the client): kNotLeader, naming a node that
-  // should have a replica, if this node has none, or halted_error() if it could not be opened. If
-  // the group's files are closed before its reactor gets to the request, `use` is dropped.
+  // Calls `use` exactly once: with `group`, on that group's reactor, or else with a Refusal (an
+  // error with hints for the client), possibly before it returns. The error is kNotLeader, naming a
+  // node that should have a replica, if this node has none or deletes it before the request
+  // arrives; and halted_error() if the group could not be opened. The group has not seen a refused
+  // request, so a retry is safe.
   void with_group(GroupId group, Reply<DataGroup*> use) const;
   // Like with_group(), but in the time slice of `account` (Env::run_in_slice()). Later requests may
   // therefore overtake it.
@@ -102,7 +103,8 @@ class Router {
       use(**found, std::move(reply));
     });
   }
-  // Like with_group(), for work that needs no reply. Returns the refusal if it is known at once.
+  // Like with_group(), for work that needs no reply. Returns the refusal if it is known at once,
+  // and drops `use` on a later one.
   std::expected<void, Refusal> on_group(GroupId group,
                                         std::move_only_function<void(DataGroup&)> use) const;
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
@@ -134,6 +136,10 @@ class Router {
  private:
   // Returns a HostedGroup that has a DataGroup.
   [[nodiscard]] std::expected<HostedGroup*, Refusal> find_open(GroupId group) const;
+  // Like find_open(), on the reactor of `local_group`, after a wait.
+  [[nodiscard]] std::expected<DataGroup*, Refusal> current_data(
+      const HostedGroup& local_group) const;
+  [[nodiscard]] Refusal no_replica(GroupId group) const;
   [[nodiscard]] std::optional<net::Section> learned(ShardKey shard, std::uint32_t section) const
       EXCLUDES(mutex_);
 

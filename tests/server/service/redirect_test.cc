@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
+#include <optional>
 #include <variant>
 
 #include "net/peer/fitness_report.h"
@@ -12,8 +13,10 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/messages.h"
+#include "server/group/host/hosted_group.h"
 #include "server/group/router.h"
 #include "server/replica/node_fitness.h"
+#include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
@@ -58,6 +61,29 @@ TEST_F(Redirect, ReferralsSkipSilentNodes) {
   view.peers[id_of(2)].silent = true;
   router.fitness().inject(view);
   EXPECT_TRUE(router.other_replica_node(testing::kData));
+}
+
+// The group stays in the router's table here, as it does for a request that found it just before
+// its removal.
+TEST_F(Redirect, RequestThatReachesAReleasedGroupIsReferredToAnotherNode) {
+  const std::size_t follows = (cluster.leader(testing::kData).value() + 1) % 3;
+  testing::SimNode& node = cluster.node(follows);
+  HostedGroup* const hosted = node.host().router().hosted_group(testing::kData);
+  bool stopped = false;
+  hosted->stop([&stopped] { stopped = true; });
+  ASSERT_TRUE(cluster.wait([&] { return stopped; }));
+  hosted->release([] {});
+  node.world.run();
+  ASSERT_TRUE(hosted->released());
+  wire::Request watch;
+  watch.mutable_watch()->set_group(testing::kData.value());
+  for (const auto& reply :
+       {node.call(testing::append_request(stream, 0), testing::make_batch(1, std::nullopt)),
+        node.call(testing::read_request(stream, 0, 0)), node.call(watch)}) {
+    ASSERT_EQ(testing::code_of(reply), Errc::kNotLeader) << message_of(reply);
+    EXPECT_NE(reply->response.failure().leader_node(), 0U);
+    EXPECT_NE(reply->response.failure().leader_node(), id_of(follows).value());
+  }
 }
 
 TEST_F(Redirect, FollowerThatReceivesNoMetadataLeavesTimeForAnotherNode) {
