@@ -293,7 +293,6 @@ lignum_library(lignum_http FRONT_END
     http/tenants.cc
     http/transport.cc
     http/authorized_client.cc
-    http/worker_pool.cc
     http/http_server.cc
     http/connection.cc
     http/web_socket.cc
@@ -389,7 +388,6 @@ lignum_library(lignum_alert_service FRONT_END
     alerts/cluster_records.cc
     alerts/cluster_store.cc
     alerts/erase_request.cc
-    alerts/fair_pool.cc
     alerts/notification_format.cc
     alerts/rule_access.cc
     alerts/rule_json.cc

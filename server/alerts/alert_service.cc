@@ -37,7 +37,6 @@
 #include "server/alerts/cluster_store.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/evaluator.h"
-#include "server/alerts/fair_pool.h"
 #include "server/alerts/notification_format.h"
 #include "server/alerts/rule_access.h"
 #include "server/alerts/rule_requests.h"
@@ -51,6 +50,7 @@
 #include "server/base/stream_validation.h"
 #include "server/group/requests.h"
 #include "server/process/outbound_http.h"
+#include "server/process/work_pool.h"
 #include "server/service/call.h"
 #include "server/service/node_handlers.h"
 #include "storage/io/thread_name.h"
@@ -78,6 +78,15 @@ std::map<std::string, std::string> rule_errors(const RuleStates& states) {
     if (!state->error().empty()) errors.emplace(name, state->error());
   }
   return errors;
+}
+
+// Adds what all pools of the service have in common. They limit each account, not the sum.
+WorkPool make_pool(WorkPoolOptions options) {
+  options.queue_max = SIZE_MAX;
+  options.nice = kRequestThreadNice;
+  options.numbered = false;
+  options.on_demand = true;
+  return WorkPool(options);
 }
 
 }  // namespace
@@ -177,21 +186,23 @@ class AlertService::Impl {
   // A scan keeps its thread while it waits for its owner's quota, so two slow owners could occupy
   // four threads. With all threads running at once, though, ordinary scans would compete for
   // memory.
-  FairPool scan_pool_{{.threads_max = 128,
-                       .running_max = ScanQueue::kReadsPerOwnerMax,
-                       .recent_max = 4,
-                       .name = "alert-scan"}};
+  WorkPool scan_pool_ = make_pool({.threads = 128,
+                                   .name = "alert-scan",
+                                   .account_running_max = ScanQueue::kReadsPerOwnerMax,
+                                   .recent_max = 4});
   // A delivery keeps its thread here while it waits for its receiver, so it cannot use scan_pool_.
-  FairPool template_pool_{{.threads_max = 128, .name = "alert-template"}};
-  FairPool delivery_pool_{{.threads_max = 16, .name = "alert-notify"}};
+  WorkPool template_pool_ =
+      make_pool({.threads = 128, .name = "alert-template", .account_running_max = 1});
+  WorkPool delivery_pool_ =
+      make_pool({.threads = 16, .name = "alert-notify", .account_running_max = 1});
   // Back-tests and other requests that read records or contact receivers have their own threads.
-  FairPool request_pool_{
-      {.threads_max = 4, .running_max = 2, .queued_max = 64, .name = "alert-request"}};
-  FairPool slow_request_pool_{{.threads_max = 128,
-                               .running_max = 2,
-                               .queued_max = 8,
-                               .recent_max = 4,
-                               .name = "alert-request"}};
+  WorkPool request_pool_ = make_pool(
+      {.threads = 4, .name = "alert-request", .account_running_max = 2, .account_queue_max = 64});
+  WorkPool slow_request_pool_ = make_pool({.threads = 128,
+                                           .name = "alert-request",
+                                           .account_running_max = 2,
+                                           .account_queue_max = 8,
+                                           .recent_max = 4});
 };
 
 bool AlertService::Impl::should_evaluate() const {
@@ -335,14 +346,14 @@ void AlertService::Impl::start_scans(std::vector<Scan> scans) {
   for (const std::vector<Scan>& group : group_scans(std::move(scans))) {
     const std::string name = group.front().rule->owner();
     scan_queue_.begin_read(name);
-    const bool submitted = scan_pool_.submit(name, [this, name, check, finish, group] {
+    WorkPool::Item job = [this, name, check, finish, group] {
       ClusterRecords::Owner owner(records_, name, check);
       perform_scans(group, owner, finish);
       scan_queue_.end_read(name);
       // The evaluator may have taken the results already, while the owner still counted as busy.
       if (scan_queue_.has_waiting()) finish({});
-    });
-    if (submitted) continue;
+    };
+    if (scan_pool_.submit(job, name)) continue;
     scan_queue_.end_read(name);
     std::vector<ScanResult> failed;
     failed.reserve(group.size());
@@ -364,13 +375,13 @@ void AlertService::Impl::start_sample_read(SampleRead read) {
   const std::string name = read.rule.owner();
   const auto results = std::make_shared<Evaluator::Inputs>();
   results->samples.push_back(std::move(read));
-  // In a queue of their own, slow reads do not hold up the owner's evaluations.
-  const bool submitted = scan_pool_.submit(name + " (samples)", [=, this] {
+  WorkPool::Item job = [=, this] {
     ClusterRecords::Owner owner(records_, name, check);
     read_sample_lines(results->samples.front(), owner);
     post(generation, std::move(*results));
-  });
-  if (!submitted) post(generation, std::move(*results));
+  };
+  // In a queue of their own, slow reads do not hold up the owner's evaluations.
+  if (!scan_pool_.submit(job, name + " (samples)")) post(generation, std::move(*results));
 }
 
 void AlertService::Impl::start_delivery(Delivery delivery, std::uint64_t generation) {
@@ -381,11 +392,11 @@ void AlertService::Impl::start_delivery(Delivery delivery, std::uint64_t generat
        {.now = {},
         .deliveries = {
             {.rule = rule.name(), .receiver = shared->receiver->name(), .steps_aside = true}}});
-  const bool submitted = scan_pool_.submit(rule.owner() + " (notifications)", [=, this] {
+  WorkPool::Item job = [=, this] {
     if (stopping_ || generation != generation_) return;
     start_requests(shared, compile(shared->notification.rule()), generation);
-  });
-  if (!submitted)
+  };
+  if (!scan_pool_.submit(job, rule.owner() + " (notifications)"))
     start_requests(shared, fail(Errc::kUnavailable, "cannot start a thread"), generation);
 }
 
@@ -407,8 +418,8 @@ void AlertService::Impl::start_requests(std::shared_ptr<const Delivery> delivery
   const bool is_quick =
       AlertTemplates::are_basic(rule.labels()) && AlertTemplates::are_basic(rule.annotations());
   const std::string account = is_quick ? sent.receiver : sent.receiver + " " + rule.owner();
-  auto job = [this, generation, finish, is_quick, delivery = std::move(delivery),
-              compiled = std::move(compiled)]() mutable {
+  WorkPool::Item job = [this, generation, finish, is_quick, delivery = std::move(delivery),
+                        compiled = std::move(compiled)]() mutable {
     // A former leader must not overtake the notifications of the new one.
     const auto canceled = [this, generation] {
       return stopping_ || generation != generation_ || !store_.check_leader();
@@ -423,7 +434,7 @@ void AlertService::Impl::start_requests(std::shared_ptr<const Delivery> delivery
     });
     finish(outcome, is_quick ? now().monotonic - began : held);
   };
-  if (!(is_quick ? delivery_pool_ : template_pool_).submit(account, std::move(job)))
+  if (!(is_quick ? delivery_pool_ : template_pool_).submit(job, account))
     finish(fail(Errc::kOverloaded, "cannot start a thread"), {});
 }
 
@@ -437,7 +448,8 @@ Result<void> AlertService::Impl::occupy_receiver(const std::string& receiver,
     return outcome;
   });
   std::future<Result<void>> done = task.get_future();
-  if (delivery_pool_.submit(receiver, std::move(task))) return done.get();
+  WorkPool::Item job = std::move(task);
+  if (delivery_pool_.submit(job, receiver)) return done.get();
   return fail(Errc::kOverloaded, "cannot start a thread");
 }
 
@@ -672,9 +684,8 @@ void AlertService::Impl::serve(Call call, Respond respond) {
   call.deadline = std::min(call.deadline, now().monotonic + deps_.query_timeout);
   const std::string account = call.account.name;
   const auto back = std::make_shared<Respond>(std::move(respond));
-  FairPool& pool = is_slow ? slow_request_pool_ : request_pool_;
-  if (pool.submit(account, [this, back, call = std::move(call)] { (*back)(reply_to(call)); }))
-    return;
+  WorkPool::Item job = [this, back, call = std::move(call)] { (*back)(reply_to(call)); };
+  if ((is_slow ? slow_request_pool_ : request_pool_).submit(job, account)) return;
   (*back)(failure(stopping_
                       ? Error(Errc::kShuttingDown, "the node is stopping; use another node")
                       : Error(Errc::kOverloaded, "too many requests about alerts; retry later")));
@@ -697,7 +708,7 @@ void AlertService::Impl::stop() {
     thread.swap(thread_);
   }
   if (thread.joinable()) thread.join();
-  for (FairPool* pool :
+  for (WorkPool* pool :
        {&request_pool_, &slow_request_pool_, &scan_pool_, &template_pool_, &delivery_pool_}) {
     pool->stop();
   }

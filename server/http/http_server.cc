@@ -50,7 +50,7 @@
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 #include "server/http/transport.h"
-#include "server/http/worker_pool.h"
+#include "server/process/work_pool.h"
 #include "server/settings/options.h"
 #include "storage/text/encoding.h"
 
@@ -240,7 +240,16 @@ struct ServerState {
   std::atomic<bool> draining = false;
   std::atomic<bool> stopping = false;
   std::atomic<std::size_t> connections = 0;
-  WorkerPool workers{budgets.http_workers.options().units + budgets.live_tails.options().units};
+  // Each thread serves one request at a time and may block, a live tail even indefinitely. The
+  // budgets limit the number of requests.
+  WorkPool workers{
+      {.threads = budgets.http_workers.options().units + budgets.live_tails.options().units,
+       .queue_max = SIZE_MAX,
+       .nice = kRequestThreadNice,
+       .name = "http-worker",
+       .numbered = false,
+       .on_demand = true,
+       .refuse_without_thread = true}};
 };
 
 // Serves the requests of one connection, one after the other, on its I/O thread.
@@ -566,7 +575,7 @@ class HttpSession {
   // The socket belongs to the worker until it has replied.
   asio::awaitable<Result<void>> run_handler() {
     std::atomic<bool> done = false;
-    WorkerPool::Task task = [this, &done, wake = connection_->waker()] {
+    WorkPool::Item task = [this, &done, wake = connection_->waker()] {
       try {
         server_.application.serve(*exchange_);
       } catch (const std::exception& error) {

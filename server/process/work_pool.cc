@@ -3,14 +3,19 @@
 #include <semaphore.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <ctime>
 #include <memory>
+#include <optional>
 #include <string>
 #include <system_error>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "raft/base/check.h"
 #include "raft/base/mutex.h"
@@ -38,8 +43,18 @@ class WorkPool::Worker {
     if (thread_.joinable()) thread_.join();
   }
   void wake() { ::sem_post(&semaphore_); }
-  void wait() {
-    while (::sem_wait(&semaphore_) != 0) CHECK(errno == EINTR);
+  // May return before `deadline` without having been woken.
+  void wait(std::optional<Clock::time_point> deadline) {
+    if (!deadline) {
+      while (::sem_wait(&semaphore_) != 0) CHECK(errno == EINTR);
+      return;
+    }
+    const std::chrono::nanoseconds time = deadline->time_since_epoch();
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(time);
+    // NOLINTBEGIN(misc-include-cleaner): POSIX declares these in <time.h>
+    const timespec until{.tv_sec = seconds.count(), .tv_nsec = (time - seconds).count()};
+    ::sem_clockwait(&semaphore_, CLOCK_MONOTONIC, &until);
+    // NOLINTEND(misc-include-cleaner)
   }
 
  private:
@@ -61,8 +76,7 @@ WorkPool::Item WorkPool::ItemQueue::pop() {
 }
 
 WorkPool::WorkPool(const WorkPoolOptions& options) : options_(options) {
-  idle_.reserve(options.threads);
-  workers_.reserve(options.threads);
+  CHECK(options.account_running_max > 0 && options.recent_max != 0U);
   try {
     const MutexLock lock(mutex_);
     while (!options.on_demand && workers_.size() < options.threads) add_worker();
@@ -74,8 +88,12 @@ WorkPool::WorkPool(const WorkPoolOptions& options) : options_(options) {
 }
 
 void WorkPool::add_worker() {
+  // The threads cannot report a failed allocation, so their vectors grow here.
+  workers_.reserve(workers_.size() + 1);
+  idle_.reserve(workers_.size() + 1);
+  recent_until_.reserve(workers_.size() + 1);
   std::string name = options_.name;
-  if (options_.threads > 1) name += "-" + std::to_string(workers_.size());
+  if (options_.numbered && options_.threads > 1) name += "-" + std::to_string(workers_.size());
   auto worker = std::make_unique<Worker>();
   worker->start([this, &self = *worker, name] {
     set_thread_name(name);
@@ -99,43 +117,77 @@ void WorkPool::stop() {
 
 bool WorkPool::submit(Item& item, const std::string& account) {
   PendingWake wake;
-  return enqueue(item, account, wake);
+  const MutexLock lock(mutex_);
+  return !stopping_ && enqueue(item, account, wake);
 }
 
-bool WorkPool::enqueue(Item& item, const std::string& account, PendingWake& wake) {
-  const MutexLock lock(mutex_);
-  const auto own = queues_.find(account);
-  const std::size_t held = account.empty() || own == queues_.end() ? 0 : own->second.size();
-  if (queued_ + held >= options_.queue_max) return false;
-  if (idle_.empty() && workers_.size() < options_.threads && !stopping_) {
-    try {
-      add_worker();
-    } catch (const std::system_error&) {
-      if (workers_.empty()) return false;
-    }
-  }
-  if (own == queues_.end()) {
-    add_queue(account, std::move(item));
+bool WorkPool::enqueue(Item& item, const std::string& name, PendingWake& wake) {
+  auto account = accounts_.find(name);
+  const bool is_new = account == accounts_.end();
+  const std::size_t held = is_new ? 0 : account->second.queue.size();
+  if (queued_ + (name.empty() ? 0 : held) >= options_.queue_max) return false;
+  if (held >= options_.account_queue_max) return false;
+  // An item beyond its account's limit needs no thread before an earlier item has freed one.
+  const bool wants_thread = is_new || account->second.running + held < options_.account_running_max;
+  if (wants_thread && !provide_thread()) return false;
+  if (is_new) {
+    account = add_account(name, std::move(item));
   } else {
-    own->second.push(std::move(item));
+    account->second.queue.push(std::move(item));
   }
   ++queued_;
-  if (!idle_.empty()) {
-    wake.reset(idle_.back());
-    idle_.pop_back();
+  if (held == 0) {
+    // If the account returned to the front, accounts that submit one item after another could
+    // starve the rest.
+    account->second.waits_since = ++turns_;
+    add_if_ready(account);
+  }
+  if (wants_thread) {
+    ++threads_wanted_;
+    wake_idle_worker(wake);
   }
   return true;
 }
 
-void WorkPool::add_queue(const std::string& account, Item first) {
-  // The queue is filled outside the map, so that a failed allocation leaves no empty queue there.
-  if (!unused_queue_) unused_queue_ = queues_.extract(queues_.try_emplace(account).first);
-  unused_queue_.key() = account;
-  unused_queue_.mapped().push(std::move(first));
-  queues_.insert(std::exchange(unused_queue_, {}));
+bool WorkPool::provide_thread() {
+  if (stopping_ || workers_.size() > threads_wanted_ || workers_.size() >= options_.threads) {
+    return true;
+  }
+  try {
+    add_worker();
+    return true;
+  } catch (const std::system_error&) {
+    return !workers_.empty() && !options_.refuse_without_thread;
+  }
 }
 
-bool WorkPool::ends_turn(int items) {
+void WorkPool::wake_idle_worker(PendingWake& wake) {
+  if (idle_.empty()) return;
+  wake.reset(idle_.back());
+  idle_.pop_back();
+}
+
+WorkPool::Accounts::iterator WorkPool::add_account(const std::string& name, Item first) {
+  // The queue is filled outside the map, so that a failed allocation leaves no empty account there.
+  ready_.reserve(accounts_.size() + 1);
+  if (!unused_account_) unused_account_ = accounts_.extract(accounts_.try_emplace(name).first);
+  unused_account_.key() = name;
+  unused_account_.mapped().queue.push(std::move(first));
+  return accounts_.insert(std::exchange(unused_account_, {})).position;
+}
+
+void WorkPool::add_if_ready(Accounts::iterator account) {
+  const Account& state = account->second;
+  if (state.queue.empty() || state.running >= options_.account_running_max) return;
+  ready_.push_back(account);
+  std::ranges::push_heap(ready_, waits_shorter);
+}
+
+bool WorkPool::waits_shorter(Accounts::iterator left, Accounts::iterator right) {
+  return left->second.waits_since > right->second.waits_since;
+}
+
+bool WorkPool::must_yield(int items) {
   // The limit may have fallen meanwhile, and only run_thread() checks it.
   if (options_.running_max) return items > 0;
   if (items < SerialQueue::kItemsPerTurn) return false;
@@ -144,39 +196,73 @@ bool WorkPool::ends_turn(int items) {
   return queued_ != 0;
 }
 
-WorkPool::Item WorkPool::take_next() {
-  auto next = queues_.upper_bound(last_account_);
-  if (next == queues_.end()) next = queues_.begin();
-  last_account_ = next->first;
-  Item item = next->second.pop();
-  if (next->second.empty()) unused_queue_ = queues_.extract(next);
+std::optional<WorkPool::Clock::time_point> WorkPool::delayed_until() const {
+  if (!options_.recent_max || recent_until_.size() < *options_.recent_max) return std::nullopt;
+  const Clock::time_point until = recent_until_[recent_until_.size() - *options_.recent_max];
+  return until > Clock::now() ? std::optional(until) : std::nullopt;
+}
+
+WorkPool::Turn WorkPool::begin_turn(PendingWake& wake) {
+  std::ranges::pop_heap(ready_, waits_shorter);
+  const Accounts::iterator next = ready_.back();
+  ready_.pop_back();
+  Account& account = next->second;
+  CHECK(!account.queue.empty() && account.running < options_.account_running_max);
+  Turn turn{.item = account.queue.pop(), .account = next, .recent_until = {}};
   --queued_;
-  return item;
+  ++running_;
+  ++account.running;
+  account.waits_since = ++turns_;
+  add_if_ready(next);
+  if (options_.recent_max) {
+    turn.recent_until = recent_until_.emplace_back(Clock::now() + kRecentFor);
+    // This may have been the only thread that waited for recent items to age.
+    if (!ready_.empty()) wake_idle_worker(wake);
+  }
+  return turn;
+}
+
+void WorkPool::end_turn(const Turn& turn) {
+  if (options_.recent_max) recent_until_.erase(std::ranges::find(recent_until_, turn.recent_until));
+  Account& account = turn.account->second;
+  const bool was_at_limit = account.running == options_.account_running_max;
+  --running_;
+  --account.running;
+  if (was_at_limit) add_if_ready(turn.account);
+  const std::size_t items = account.running + account.queue.size();
+  if (items < options_.account_running_max) --threads_wanted_;
+  if (items == 0) unused_account_ = accounts_.extract(turn.account);
 }
 
 void WorkPool::run_thread(Worker& worker) {
-  bool ran = false;
+  std::optional<Turn> turn;
   while (true) {
     const std::size_t running_max = options_.running_max ? options_.running_max() : SIZE_MAX;
-    Item item;
+    std::optional<Clock::time_point> delay;
     {
+      PendingWake wake;
       const MutexLock lock(mutex_);
-      if (ran) --running_;
-      // At the limit, the queued items are left to the running threads, also during a stop.
-      ran = queued_ != 0 && running_ < running_max;
-      if (ran) {
-        ++running_;
-        item = take_next();
-      } else if (stopping_) {
-        return;
-      } else {
+      if (turn) end_turn(*turn);
+      turn.reset();
+      // A worker whose delay has ended was not woken, and is still listed.
+      if (options_.recent_max) std::erase(idle_, &worker);
+      // At a limit of running items, the queued ones are left to their threads, also during a stop.
+      const bool has_work = !ready_.empty() && running_ < running_max;
+      if (has_work) delay = delayed_until();
+      if (has_work && !delay) {
+        turn = begin_turn(wake);
+      } else if (has_work || !stopping_) {
         idle_.push_back(&worker);
+      } else {
+        // Another thread may be delayed for an item that has run meanwhile.
+        return wake_idle_worker(wake);
       }
     }
-    if (item) {
-      item();
+    if (turn) {
+      // The item's captures are destroyed here, outside the lock.
+      std::exchange(turn->item, nullptr)();
     } else {
-      worker.wait();
+      worker.wait(delay);
     }
   }
 }
@@ -196,7 +282,9 @@ bool SerialQueue::submit(WorkPool::Item& item) {
 
 bool SerialQueue::start(const std::shared_ptr<State>& state, WorkPool::PendingWake& wake) {
   WorkPool::Item run = [state] { run_waiting(state); };
-  return state->pool.enqueue(run, {}, wake);
+  WorkPool& pool = state->pool;
+  const MutexLock lock(pool.mutex_);
+  return pool.enqueue(run, {}, wake);
 }
 
 void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
@@ -211,7 +299,7 @@ void SerialQueue::run_waiting(const std::shared_ptr<State>& state) {
       }
       // Requeue at the end of the pool's queue, so that a busy SerialQueue does not monopolize a
       // thread.
-      if (state->pool.ends_turn(items) && start(state, wake)) return;
+      if (state->pool.must_yield(items) && start(state, wake)) return;
       item = state->waiting.pop();
     }
     item();

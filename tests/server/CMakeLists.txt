@@ -126,7 +126,7 @@ lignum_test(server_state_tests
   LIBRARIES lignum_state LABELS "unit;stress")
 
 lignum_test(server_alerts_tests
-  SOURCES alerts/evaluator_random_test.cc alerts/evaluator_test.cc alerts/fair_pool_test.cc
+  SOURCES alerts/evaluator_random_test.cc alerts/evaluator_test.cc
     alerts/delivery_test.cc alerts/interval_sink_test.cc alerts/missed_records_test.cc
     alerts/owner_limits_test.cc alerts/scan_queue_test.cc process/outbound_test.cc
     alerts/notification_test.cc alerts/redactor_test.cc alerts/state_budget_test.cc

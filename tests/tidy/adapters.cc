@@ -40,7 +40,6 @@ const Names kClientAdapters = {"net/client/asio_client.",
                                "storage/object/directory_store.",
                                "storage/object/s3_store."};
 const Names kServerAdapters = {"server/alerts/alert_service.",
-                               "server/alerts/fair_pool.",
                                "server/app/app.",
                                "server/app/peer_discovery.",
                                "server/app/startup.",

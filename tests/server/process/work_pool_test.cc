@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 
 #include <atomic>
 #include <barrier>
@@ -25,16 +26,19 @@
 namespace lignum::server {
 namespace {
 
-void submit(WorkPool& pool, WorkPool::Item item) { ASSERT_TRUE(pool.submit(item)); }
+void submit(WorkPool& pool, WorkPool::Item item, const std::string& account = {}) {
+  ASSERT_TRUE(pool.submit(item, account));
+}
 void submit(SerialQueue& line, WorkPool::Item item) { ASSERT_TRUE(line.submit(item)); }
 
-TEST(WorkPool, DrainsQueueOnDestruction) {
+TEST(WorkPool, StopDrainsQueueAndRefusesFurtherWork) {
   std::atomic<int> ran = 0;
-  {
-    WorkPool pool({.threads = 3});
-    for (int i = 0; i < 100; ++i) submit(pool, [&ran] { ++ran; });
-  }
+  WorkPool pool({.threads = 3});
+  for (int i = 0; i < 100; ++i) submit(pool, [&ran] { ++ran; });
+  pool.stop();
   EXPECT_EQ(ran, 100);
+  WorkPool::Item late = [] {};
+  EXPECT_FALSE(pool.submit(late));
 }
 
 TEST(WorkPool, WakesOneThreadForEachItem) {
@@ -51,7 +55,7 @@ TEST(WorkPool, WakesOneThreadForEachItem) {
 TEST(WorkPool, StartsThreadsOnDemand) {
   constexpr int kThreads = 4;
   std::barrier all_running(kThreads + 1);
-  WorkPool pool({.threads = kThreads, .on_demand = true});
+  WorkPool pool({.threads = SIZE_MAX, .on_demand = true});
   for (int i = 0; i < kThreads; ++i) submit(pool, [&] { all_running.arrive_and_wait(); });
   all_running.arrive_and_wait();
 }
@@ -110,6 +114,52 @@ TEST(WorkPool, AccountsShareTheQueueAndTakeTurns) {
   EXPECT_EQ(order, "ab-ab-aa");
 }
 
+TEST(WorkPool, AccountThatWasIdleDoesNotOvertakeWaitingOnes) {
+  std::latch free(1);
+  std::string order;
+  WorkPool pool({.threads = 1});
+  submit(pool, [&] { free.wait(); }, "a");
+  for (const char* account : {"z", "b", "c"})
+    submit(pool, [&, account] { order += account; }, account);
+  free.count_down();
+  pool.stop();
+  EXPECT_EQ(order, "zbc");
+}
+
+TEST(WorkPool, LimitsTheRunningAndQueuedItemsOfAnAccount) {
+  std::latch free(1);
+  std::latch busy(1);
+  std::string order;  // Deliberately unguarded, so TSan detects overlaps.
+  WorkPool pool({.threads = 4, .account_running_max = 1, .account_queue_max = 2});
+  submit(
+      pool,
+      [&] {
+        busy.count_down();
+        free.wait();
+        order += '1';
+      },
+      "a");
+  busy.wait();
+  for (const char name : {'2', '3'}) submit(pool, [&, name] { order += name; }, "a");
+  WorkPool::Item fourth = [] {};
+  EXPECT_FALSE(pool.submit(fourth, "a"));
+  submit(pool, [&] { free.count_down(); }, "b");
+  pool.stop();
+  EXPECT_EQ(order, "123");
+}
+
+TEST(WorkPool, BlockedItemsDelayAnotherAccountOnlyWhileTheyAreRecent) {
+  std::latch free(1);
+  const auto start = std::chrono::steady_clock::now();
+  WorkPool pool({.threads = 16, .on_demand = true, .account_running_max = 2, .recent_max = 4});
+  for (const char* account : {"a", "a", "b", "b", "c", "c", "d", "d"}) {
+    submit(pool, [&] { free.wait(); }, account);
+  }
+  submit(pool, [&] { free.count_down(); }, "e");
+  free.wait();
+  EXPECT_GE(std::chrono::steady_clock::now() - start, WorkPool::kRecentFor);
+}
+
 // Limits the address space, during its lifetime, to the stacks of a few more threads.
 class FewThreads {
  public:
@@ -134,6 +184,22 @@ TEST(Threads, CreationFailureThrowsWithoutAborting) {
   const FewThreads few;
   EXPECT_THROW(const WorkPool pool({.threads = 100}), std::system_error);
   EXPECT_THROW(const net::EventLoopPool reactors({.count = 100}), std::system_error);
+}
+
+TEST(WorkPool, QueuesOrRefusesItemWhoseThreadCannotBeCreated) {
+  if (kSanitized) GTEST_SKIP() << "sanitizers need more address space than there is";
+  for (const bool refuse : {false, true}) {
+    std::latch free(1);
+    const FewThreads few;
+    WorkPool pool({.threads = 100, .on_demand = true, .refuse_without_thread = refuse});
+    int accepted = 0;
+    for (int i = 0; i < 100; ++i) {
+      WorkPool::Item item = [&] { free.wait(); };
+      if (pool.submit(item)) ++accepted;
+    }
+    EXPECT_EQ(accepted < 100, refuse);
+    free.count_down();
+  }
 }
 
 TEST(SerialQueue, KeepsItsOrderAndNeverOverlaps) {
