@@ -23,6 +23,7 @@
 #include "server/app/recover_command.h"
 #include "server/app/startup.h"
 #include "server/backup/restore_command.h"
+#include "server/process/credentials.h"
 #include "server/process/logging.h"
 #include "server/process/node_clock.h"
 #include "server/process/supervisor_interface.h"

@@ -24,7 +24,6 @@
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/app/startup.h"
 #include "server/base/env.h"
 #include "server/group/host/cluster_bootstrap.h"
 #include "server/peer/address_book.h"

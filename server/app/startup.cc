@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <chrono>
 #include <cstddef>
@@ -316,24 +315,6 @@ Result<void> check_peers_of_member(storage::Directory& root, const Options& opti
 }
 
 }  // namespace
-
-std::uint64_t generate_number() {
-  std::random_device random;
-  return (std::uint64_t{random()} << 32U) | std::uint64_t{random()};
-}
-
-std::string generate_token() {
-  // The cluster keys are derived from the token, so it must come from the kernel's CSPRNG.
-  std::array<char, 32> bytes{};
-  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
-  return encode_hex({bytes.data(), bytes.size()});
-}
-
-std::string generate_user_key() {
-  std::array<char, 32> bytes{};
-  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
-  return "lgn_" + encode_base64url({bytes.data(), bytes.size()});
-}
 
 Result<Joined> find_cluster(storage::Directory& root, const Options& options, TokenFile& token,
                             Logging& logging, const PrepareDiscovery& prepare) {

@@ -89,14 +89,6 @@ void open_in_parallel(std::vector<Task> openings, const Resources& resources,
 // parent directory. Returns other errors unchanged.
 [[nodiscard]] Error explain_permission(const Error& why, const std::string& path);
 
-// Returns a random 64-bit number, for seeds and for incarnations, the IDs that distinguish a
-// recreated data directory from its predecessor.
-[[nodiscard]] std::uint64_t generate_number();
-// Returns a random cluster token of 64 hexadecimal digits.
-[[nodiscard]] std::string generate_token();
-// Returns "lgn_" followed by 32 random bytes as 43 characters (base64url).
-[[nodiscard]] std::string generate_user_key();
-
 // Determines the cluster of a new data directory: a new one, the one named by --join (join.h), or
 // with --peers the one found with the arguments that `prepare` returns (peer_discovery.h). The call
 // blocks until the node has joined. `token` then holds that cluster's token, if it has one yet. An

@@ -8,10 +8,13 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cstddef>
+#include <cstdint>
 #include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <random>
 #include <ranges>
 #include <span>
 #include <string>
@@ -19,7 +22,6 @@
 #include <utility>
 #include <vector>
 
-#include <cstddef>
 #include "net/proto/cluster.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/tls/tls_server.h"
@@ -36,6 +38,7 @@
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -78,6 +81,24 @@ std::vector<std::string> advertised_hosts(const Options& options) {
 }
 
 }  // namespace
+
+std::uint64_t generate_number() {
+  std::random_device random;
+  return (std::uint64_t{random()} << 32U) | std::uint64_t{random()};
+}
+
+std::string generate_token() {
+  // The cluster keys are derived from the token, so it must come from the kernel's CSPRNG.
+  std::array<char, 32> bytes{};
+  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
+  return encode_hex({bytes.data(), bytes.size()});
+}
+
+std::string generate_user_key() {
+  std::array<char, 32> bytes{};
+  CHECK(::getentropy(bytes.data(), bytes.size()) == 0);
+  return "lgn_" + encode_base64url({bytes.data(), bytes.size()});
+}
 
 Result<std::string> read_token(const std::string& file) {
   TRY_ASSIGN(text, read_small_file(file, "token file"));

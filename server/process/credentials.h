@@ -1,13 +1,14 @@
 #pragma once
 
 // The secrets of a node: the cluster token, the keys derived from it, and the certificate for
-// third-party clients.
+// third-party clients. The functions that generate secrets and random IDs are also here.
 //
 // The token is the secret that all nodes of a cluster share, and it grants full access. Third-party
 // clients are those that use ordinary TLS certificates, such as browsers and Kafka clients. App,
 // the server's top-level object, sets up all three at startup. A token file contains 64 lowercase
 // hexadecimal digits, optionally followed by white space.
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -27,6 +28,14 @@
 #include "storage/io/file.h"
 
 namespace lignum::server {
+
+// Returns a random 64-bit number, for seeds and for incarnations, the IDs that distinguish a
+// recreated data directory from its predecessor.
+[[nodiscard]] std::uint64_t generate_number();
+// Returns a random cluster token of 64 hexadecimal digits.
+[[nodiscard]] std::string generate_token();
+// Returns "lgn_" followed by 32 random bytes as 43 characters (base64url).
+[[nodiscard]] std::string generate_user_key();
 
 // Reads the token from a file. Fails with kInvalidArgument if the content is malformed.
 [[nodiscard]] Result<std::string> read_token(const std::string& file);

@@ -22,6 +22,7 @@
 #include "server/app/startup.h"
 #include "server/group/host/data_directory.h"
 #include "server/group/host/group_files.h"
+#include "server/process/credentials.h"
 #include "server/process/node_clock.h"
 #include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
