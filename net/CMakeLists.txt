@@ -106,15 +106,19 @@ lignum_library(lignum_client
     client/proto_convert.cc
     client/routing_cache.cc
     client/tail/blocking_tail.cc
+    client/tail/start_positions.cc
     client/tail/tail_cursor.cc
     client/tail/tail_progress.cc
     client/tail/tail_group_reads.cc
+    client/tail/tail_locator.cc
     client/tail/tail_merge.cc
     client/tail/tail_reader.cc
     client/tail/tail_read_ahead.cc
+    client/tail/tail_resolver.cc
     client/tail/tail_scan.cc
     client/tail/tail_shard.cc
     client/tail/tail_start.cc
+    client/tail/time_cursor_tracker.cc
     client/tail/missing_shards.cc
     client/name_lookup.cc
   PUBLIC lignum_base

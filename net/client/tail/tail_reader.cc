@@ -12,10 +12,11 @@
 
 #include "net/client/client.h"
 #include "net/client/proto_convert.h"
-#include "net/client/tail/missing_shards.h"  // IWYU pragma: keep
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_group_reads.h"
+#include "net/client/tail/tail_locator.h"
 #include "net/client/tail/tail_merge.h"
+#include "net/client/tail/tail_resolver.h"
 #include "net/client/tail/tail_scan.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/routing/stream_route.h"
@@ -44,9 +45,9 @@ constexpr std::uint32_t kSmallBatchesPerTurn = 64;
 }  // namespace
 
 TailReader::TailReader(Options options)
-    : options_(std::move(options)), backoff_(options_.backoff, options_.seed) {
-  settings_.backoff = options_.backoff;
-  reads_deleted_ = std::ranges::any_of(options_.tail.streams, is_deleted_name);
+    : options_(std::move(options)),
+      reads_deleted_(std::ranges::any_of(options_.tail.streams, is_deleted_name)),
+      resolver_(options_.tail, options_.request_timeout, Backoff(options_.backoff, options_.seed)) {
 }
 
 std::vector<TailRequest> TailReader::take_requests() {
@@ -60,34 +61,11 @@ void TailReader::fail(Error error) {
   }
 }
 
-void TailReader::fail_unavailable(Errc code, std::string why) {
-  if (const auto& missing = options_.tail.missing_shards)
-    why += "; for a result without the unavailable shards, use " + missing->options().option;
-  fail(Error(code, std::move(why)));
-}
-
-bool TailReader::is_partial() const {
-  const TailOptions& tail = options_.tail;
-  return tail.missing_shards && tail.missing_shards->options().allowed && !tail.follow;
-}
-
-void TailReader::leave_out(TailShard& shard) {
-  options_.tail.missing_shards->add(shard.key(), shard.stream());
-  skipped_.insert(shard.index());
-  if (phase_ == Phase::kLocating) {
-    TailBounds& bounds = bounds_.at(shard.index());
-    bounds.start = bounds.at = bounds.watermark;
-    return;
-  }
-  shard.finish();
-  refresh(shard);
-}
-
 Result<void> TailReader::report_memory() {
   // Memory per shard, including its entries in the merge, in requests and in a cursor.
   constexpr std::size_t kShardBytes = 750;
   if (!options_.tail.on_memory) return {};
-  const std::size_t shards = std::max(shards_.size(), resolved_shards_);
+  const std::size_t shards = std::max(shards_.size(), resolver_.shard_count());
   // Each read in flight has a copy of the query and of the names to count by.
   std::size_t read_bytes = options_.tail.query.size() + options_.tail.filter_stages.size();
   if (const std::optional<CountBy>& by = options_.tail.count) {
@@ -114,14 +92,12 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
   }
   const std::uint64_t owner = token >> 32U;
   if (owner == TailScan::kTokenBase) return on_scan(token, result, now);
-  if (owner == 0) {
-    on_own_reply(token, result, now);
-    return;
-  }
+  if (token == TailResolver::kToken) return on_resolve(result, now);
+  if (owner == 0) return on_offsets(token, result, now);
   if (groups_ && owner == TailGroups::kTokenBase) {
     const TailGroups::Outcome outcome = groups_->on_reply(token, result, now, requests_);
     if (outcome.progress) silent_since_.reset();
-    if (outcome.resolve) resolve_soon(now);
+    if (outcome.resolve) resolver_.schedule(now);
     for (const auto& [index, added] : outcome.added)
       follow_added_shards(shards_[index], added, now);
     if (outcome.error) fail(*outcome.error);
@@ -141,7 +117,7 @@ void TailReader::on_reply(std::uint64_t token, const CallResult& result, Monoton
     case TailShard::Effect::kNone:
       return;
     case TailShard::Effect::kStreamMayBeGone:
-      resolve_soon(now);
+      resolver_.schedule(now);
       return;
     case TailShard::Effect::kFailed:
       fail(shard.error());
@@ -154,7 +130,6 @@ void TailReader::follow_added_shards(const TailShard& first, const TailShard::Ad
   const std::size_t before = shards_.size();
   if (const auto extended = extend_stream(first, added.count); !extended)
     return fail(extended.error());
-  extend_cursor_times();
   for (std::size_t index = before; index < shards_.size(); ++index) {
     shards_[index].begin_added(added.after);
     merge_.add(shards_[index]);
@@ -167,12 +142,8 @@ void TailReader::follow_added_shards(const TailShard& first, const TailShard::Ad
     for (TailShard& shard : shards_) shard.forget_reads();
     groups_->begin(true);
   }
-  backoff_.reset();
-  resolve_soon(now);
-}
-
-void TailReader::resolve_soon(MonotonicTime now) {
-  if (!resolving_ && !resolve_at_) resolve_at_ = now + backoff_.next();
+  resolver_.reset_backoff();
+  resolver_.schedule(now);
 }
 
 void TailReader::refresh(TailShard& shard) {
@@ -191,25 +162,7 @@ void TailReader::turn(MonotonicTime now) {
   if (error_ || !report_memory()) {
     return;
   }
-  switch (phase_) {
-    case Phase::kStart:
-      if (const auto checked = check_options(); !checked) {
-        fail(checked.error());
-        return;
-      }
-      send_resolve(now);
-      return;
-    case Phase::kResolving:
-    case Phase::kLocating:
-      return;
-    case Phase::kScanning:
-    case Phase::kReading:
-      break;
-  }
-  follow_up(now);
-}
-
-void TailReader::follow_up(MonotonicTime now) {
+  if (phase_ == Phase::kStart) return begin(now);
   if (phase_ != Phase::kScanning && phase_ != Phase::kReading) {
     return;
   }
@@ -228,14 +181,7 @@ void TailReader::follow_up(MonotonicTime now) {
     for (const TailShard& shard : shards_)
       next_wakeup_ = std::min(next_wakeup_, shard.next_wakeup());
   }
-  if (resolve_at_) {
-    if (now >= *resolve_at_) {
-      resolve_at_.reset();
-      send_resolve(now);
-    } else {
-      next_wakeup_ = std::min(next_wakeup_, *resolve_at_);
-    }
-  }
+  next_wakeup_ = std::min(next_wakeup_, resolver_.turn(now, requests_));
   check_idle_timeout(now);
 }
 
@@ -266,12 +212,15 @@ void TailReader::check_idle_timeout(MonotonicTime now) {
   }
   const TailShard* const awaited = merge_.awaited();
   CHECK(awaited != nullptr);
-  if (is_partial()) {
+  if (is_partial(options_.tail)) {
     // Each of the other shards that the outage has hit would cost another timeout.
     for (TailShard& shard : shards_) {
       const bool is_hit = shard.group() == awaited->group() || shard.stalled();
-      if (&shard == awaited || (is_hit && !shard.finished() && shard.fetched() < shard.end()))
-        leave_out(shard);
+      if (&shard == awaited || (is_hit && !shard.finished() && shard.fetched() < shard.end())) {
+        locator_.leave_out(shard);
+        shard.finish();
+        refresh(shard);
+      }
     }
     silent_since_.reset();
     next_wakeup_ = now;
@@ -283,7 +232,7 @@ void TailReader::check_idle_timeout(MonotonicTime now) {
   if (const std::optional<Error> error = awaited->stalled() ? awaited->stalled() : stalled()) {
     why += "; the last attempt ended with " + error->describe();
   }
-  fail_unavailable(Errc::kTimeout, std::move(why));
+  fail(outage_error(options_.tail, Errc::kTimeout, std::move(why)));
 }
 
 void TailReader::request_closed_time(MonotonicTime now) {
@@ -424,7 +373,7 @@ std::optional<Tail::Item> TailReader::take_gap(TailShard& shard) {
 Result<void> TailReader::open(TailShard& shard) {
   const TailShard::Batch& head = *shard.head();
   // A node that lacks a part of the log begins too early.
-  const bool too_old = head.append_time < start_time(shard);
+  const bool too_old = head.append_time < start_.time_of(shard);
   std::optional<BatchReader> reader;
   if (!too_old && (head.level_mask & settings_.level_mask) != 0) {
     // Before the batch is taken, so that the cursor stays in front of it if this fails.
@@ -437,11 +386,7 @@ Result<void> TailReader::open(TailShard& shard) {
                               ? shard.wants_read()
                               : shard.head() == nullptr || batch.bytes.size() > kSmallBatchBytes;
   if (!reader || needs_read || phase_ != Phase::kReading) wants_turn_ = true;
-  if (!cursor_ranges_.empty()) {
-    std::erase_if(ahead_, [&](const auto& each) { return each.second < batch.append_time; });
-    WallTime& ahead = ahead_[shard.index()];
-    ahead = std::max(ahead, batch.append_time);
-  }
+  if (time_cursors_) time_cursors_->on_batch(shard, batch.append_time);
   if (!reader) {
     shard.pass(batch);
     return {};
@@ -522,7 +467,7 @@ std::string TailReader::consumed_cursor() const { return offset_cursor(/*passes_
 
 std::string TailReader::offset_cursor(bool passes_filtered) const {
   if (phase_ != Phase::kReading) {
-    return cursor_ ? options_.tail.start.cursor : std::string();
+    return start_.cursor() ? options_.tail.start.cursor : std::string();
   }
   TailPositions positions;
   for (const TailShard& shard : shards_) {
@@ -537,25 +482,14 @@ std::string TailReader::offset_cursor(bool passes_filtered) const {
 
 std::string TailReader::short_cursor() const {
   if (scan_) return {};
-  if (cursor_ranges_.empty()) return cursor();
+  if (!time_cursors_) return cursor();
   WallTime frontier = merge_.frontier(groups_ ? groups_->quiet_bound() : std::nullopt);
   if (current_) frontier = std::min(frontier, current_->batch.append_time - Duration(1));
+  const auto by_time = time_cursors_->cursor_at(
+      frontier, [this](const TailShard& shard) { return resume_position(shard); });
+  if (by_time) return format_time_cursor(*by_time);
   // A paging reader must make progress, even if that requires a long cursor.
-  if (frontier < time_cursor_from_)
-    return options_.tail.follow ? options_.tail.start.cursor : cursor();
-  frontier = std::min(frontier, WallTime::max() - Duration(1));
-  TimeCursor cursor{.time = WallTime::max()};
-  for (const auto& [group, range] : cursor_ranges_) {
-    const WallTime time = std::max(range.least, std::min(frontier, range.most));
-    cursor.groups.emplace(group, time);
-    cursor.time = std::min(cursor.time, time);
-  }
-  std::erase_if(cursor.groups, [&](const auto& group) { return group.second == cursor.time; });
-  for (const auto& [index, time] : ahead_) {
-    const TailShard& shard = shards_[index];
-    if (time > frontier) cursor.positions.emplace(shard.key(), resume_position(shard));
-  }
-  return format_time_cursor(cursor);
+  return options_.tail.follow ? options_.tail.start.cursor : cursor();
 }
 
 std::optional<Error> TailReader::stalled() const {

@@ -20,6 +20,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_reader.h"
+#include "net/client/tail/tail_resolver.h"
 #include "net/client/tail/tail_shard.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
@@ -539,7 +540,7 @@ TEST_P(TailTest, ResolvesManyNamesInSeveralRequests) {
     world.world.cluster.set_wall(kStart + i * kMillisecond);
     world.append(stream, 0, values.back());
   }
-  ASSERT_GT(names.size() * names.front().size(), 2 * TailReader::kNamesBytesMax);
+  ASSERT_GT(names.size() * names.front().size(), 2 * TailResolver::kNamesBytesMax);
   TailOptions options = from(TailStart::Kind::kEarliest);
   options.streams = names;
   for (const int page : {1, 7, 100'000}) {
