@@ -38,12 +38,6 @@ void Histogram::record(std::int64_t value, std::uint64_t count) {
   max_ = std::max(max_, bounded);
 }
 
-void Histogram::merge(const Histogram& other) {
-  for (std::size_t part = 0; part < kParts; ++part) buckets_[part] += other.buckets_[part];
-  count_ += other.count_;
-  max_ = std::max(max_, other.max_);
-}
-
 std::int64_t Histogram::quantile(double fraction) const {
   if (count_ == 0) return 0;
   const double wanted = std::ceil(std::clamp(fraction, 0.0, 1.0) * static_cast<double>(count_));

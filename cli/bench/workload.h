@@ -20,13 +20,12 @@ namespace lignum::cli {
 //
 // Every power of two is divided into 64 equal buckets ("parts" in the code), so a value is exact to
 // 1.6 %. Values below 128 and the largest value are exact. Needs about 20 KiB and never allocates.
-// Not thread-safe: each thread needs its own histogram, and merge() combines them.
+// Not thread-safe.
 class Histogram {
  public:
   // Adds `value` `count` times. Negative values count as 0, and values above kValueMax as
   // kValueMax.
   void record(std::int64_t value, std::uint64_t count = 1);
-  void merge(const Histogram& other);
 
   [[nodiscard]] std::uint64_t count() const { return count_; }
   [[nodiscard]] std::int64_t max() const { return max_; }

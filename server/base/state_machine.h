@@ -65,7 +65,6 @@ class ConfiguredState final : public StateMachine {
   // The value of the pair kKey. decode() fails with kCorrupt.
   [[nodiscard]] static std::string encode(const raft::ConfigAt& config);
   [[nodiscard]] static Result<raft::ConfigAt> decode(std::string_view value);
-  [[nodiscard]] StateMachine& machine() { return machine_; }
 
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;

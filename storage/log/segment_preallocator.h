@@ -193,7 +193,6 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   void run(std::move_only_function<Result<void>()> work);
   void on_step_done(const Result<void>& outcome);
   void continue_with(std::size_t chunk);
-  void write_chunk(std::size_t bytes);
   // On a background thread.
   Result<void> make_file();
   Result<void> reserve_space();

@@ -122,11 +122,6 @@ class Condition {
   [[nodiscard]] bool is_substring_search() const {
     return around_ != nullptr || std::holds_alternative<Phrase>(what_);
   }
-  // The argument of equals() if it has no '*', and otherwise empty.
-  [[nodiscard]] std::string_view exact_text() const {
-    const auto* const text = std::get_if<std::string>(&what_);
-    return text == nullptr ? std::string_view() : *text;
-  }
   // True if every value matches.
   [[nodiscard]] bool is_anything() const { return std::holds_alternative<std::monostate>(what_); }
   // Null unless the condition is within().

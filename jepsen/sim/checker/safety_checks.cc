@@ -256,7 +256,6 @@ void SafetyChecks::observe_role(SimNode& node, const server::Replica& replica, c
                      });
   const auto [leader, first] =
       groups_[replica.group()].leaders.try_emplace(core.term(), core.self());
-  counts_.leaders += first ? 1 : 0;
   if (!first && leader->second != core.self()) {
     violation(
         node, replica.group(),
@@ -379,7 +378,6 @@ void SafetyChecks::take_committed(SimNode& node, const server::Replica& replica,
     if (!term) continue;
     const LogId entry{.term = *term, .index = index};
     const std::optional<Term> before = committed.term_at(index);
-    counts_.committed_entries += before ? 0 : 1;
     if (!committed.note(entry, replica.core().term())) {
       violation(node, replica.group(),
                 fmt::format("applied {}, where another replica applied an entry of term {}",

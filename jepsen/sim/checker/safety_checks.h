@@ -88,8 +88,6 @@ class SafetyChecks {
     // How often disk contents were inspected to verify log entries, and to verify votes.
     std::uint64_t disk_probes = 0;
     std::uint64_t vote_probes = 0;
-    std::uint64_t committed_entries = 0;
-    std::uint64_t leaders = 0;
     // Snapshots that followers have installed.
     std::uint64_t snapshots = 0;
   };

@@ -1,10 +1,8 @@
 #include "jepsen/sim/nemesis/partitions.h"
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <numeric>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -71,12 +69,6 @@ std::vector<CutLink> cut_sides(const std::vector<HostNumber>& order, std::size_t
 }
 
 }  // namespace
-
-std::string_view partition_name(PartitionShape shape) {
-  constexpr std::array<std::string_view, kPartitionShapes> kNames = {
-      "one", "deaf", "mute", "halves", "majorities-ring", "bridge", "clients", "one-way"};
-  return kNames.at(static_cast<std::size_t>(shape));
-}
 
 std::vector<CutLink> make_partition(PartitionShape shape, Random& random, HostNumber node,
                                     HostNumber nodes, HostNumber hosts) {

@@ -4,7 +4,6 @@
 // injector (sim_nemesis.h) applies the cuts to the SimNetwork.
 
 #include <cstdint>
-#include <string_view>
 #include <vector>
 
 #include "jepsen/sim/env/sim_network.h"
@@ -30,8 +29,6 @@ enum class PartitionShape : std::uint8_t {
   kOneWay,          // a random set of directed links
 };
 inline constexpr std::uint64_t kPartitionShapes = 8;
-
-[[nodiscard]] std::string_view partition_name(PartitionShape shape);
 
 // Returns the links to cut. The hosts [0, nodes) are nodes, and the hosts [nodes, hosts) are
 // clients. `node` is the node that the shape singles out, such as the isolated node or the bridge.

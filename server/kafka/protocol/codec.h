@@ -37,7 +37,6 @@ namespace lignum::server::kafka {
 
 // The error codes that Lignum sends, with Kafka's numbers and names.
 enum class Code : std::int16_t {  // NOLINT(performance-enum-size): as on the wire
-  kUnknownServerError = -1,
   kNone = 0,
   kOffsetOutOfRange = 1,
   kCorruptMessage = 2,

@@ -47,7 +47,6 @@ void LogScrubber::tick(MonotonicTime now) {
   const Index to = deps_.log.durable();
   if (at_ >= to) {
     at_ = Index();
-    ++passes_;
     next_at_ = std::max(pass_began_ + deps_.pace.pass_interval, now + deps_.pace.chunk_interval);
     return;
   }

@@ -61,8 +61,6 @@ class LogScrubber {
   void tick(MonotonicTime now);
   // A chunk is being read.
   [[nodiscard]] bool busy() const { return busy_; }
-  // The number of completed passes over the log.
-  [[nodiscard]] std::uint64_t passes() const { return passes_; }
 
  private:
   struct Chunk {
@@ -80,7 +78,6 @@ class LogScrubber {
   MonotonicTime pass_began_;
   MonotonicTime save_at_;
   bool position_loaded_ = false;
-  std::uint64_t passes_ = 0;
   // Failed reads since the last successful one.
   std::uint32_t failed_ = 0;
   bool busy_ = false;

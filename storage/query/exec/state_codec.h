@@ -33,9 +33,6 @@ class StateWriter {
     end_at(put_text(value, room_for(kVarintBytesMax + value.value_or("").size())));
   }
 
-  // Appends the result() of another writer.
-  void encoded(std::string_view values) { end_at(copy_short(values, room_for(values.size()))); }
-
   // Like text(), but writes text_bytes() to the caller's memory, and returns their end.
   static char* put_text(std::optional<std::string_view> value, char* to) {
     if (!value) return put_integer(-1, to);

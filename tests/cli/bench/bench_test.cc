@@ -68,17 +68,15 @@ TEST(Histogram, LargeValuesAreWithinTwoPercentAndCappedAtMaximum) {
   EXPECT_EQ(one.quantile(0.999), one.max());
 }
 
-TEST(Histogram, ClampsAndMerges) {
-  Histogram left;
-  left.record(-5);
-  left.record(INT64_MAX, 2);
-  Histogram right;
-  right.record(10, 7);
-  left.merge(right);
-  EXPECT_EQ(left.count(), 10U);
-  EXPECT_EQ(left.max(), Histogram::kValueMax);
-  EXPECT_EQ(left.quantile(0.1), 0);
-  EXPECT_EQ(left.quantile(0.8), 10);
+TEST(Histogram, ClampsValues) {
+  Histogram histogram;
+  histogram.record(-5);
+  histogram.record(INT64_MAX, 2);
+  histogram.record(10, 7);
+  EXPECT_EQ(histogram.count(), 10U);
+  EXPECT_EQ(histogram.max(), Histogram::kValueMax);
+  EXPECT_EQ(histogram.quantile(0.1), 0);
+  EXPECT_EQ(histogram.quantile(0.8), 10);
 }
 
 TEST(Medians, AreComputedOverRuns) {
