@@ -25,11 +25,11 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
-#include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"
 #include "storage/log/segment_preallocator.h"
+#include "storage/log/segment_totals.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
@@ -213,26 +213,6 @@ class CompressJob final : public SegmentJob {
   std::optional<std::uint64_t> compressed_bytes_;
 };
 
-// True if the segment should be compressed, and no job has done that or found it pointless.
-bool is_untried(const Segment& segment, const SegmentedLogOptions& options) {
-  const Segment::Extras& extras = segment.extras();
-  return options.compress && segment.record().sealed && !extras.incompressible &&
-         !extras.compressed_bytes;
-}
-
-bool wants_search_index(const Segment& segment, const SegmentedLogOptions& options) {
-  return options.search_keys.extract && segment.record().sealed &&
-         !segment.extras().compressed_bytes && !segment.shards().empty() &&
-         !segment.has_search_index();
-}
-
-bool wants_compression(const Segment& segment, const SegmentedLogOptions& options) {
-  if (is_untried(segment, options)) return true;
-  const Segment::Extras& extras = segment.extras();
-  const bool outdated = options.search_keys.extract && !segment.has_search_index();
-  return options.compress && extras.compressed_bytes && outdated && !extras.incompressible;
-}
-
 // The manifest lists it as sealed, and no truncation can reach it.
 bool is_settled(const Segment& segment, Index applied) {
   return segment.record().sealed && segment.record().after.id.index <= applied &&
@@ -240,16 +220,6 @@ bool is_settled(const Segment& segment, Index applied) {
 }
 
 }  // namespace
-
-bool is_backlog(const Segment& segment, const SegmentedLogOptions& options) {
-  // Only a segment that has stayed plain gets a separate search index. Unlike the flag, that file
-  // survives a restart, after which it would take long to try all of a large log again.
-  return is_untried(segment, options) && segment.extras().search_index_bytes == 0;
-}
-
-bool awaits_conversion(const Segment& segment, const SegmentedLogOptions& options) {
-  return wants_compression(segment, options) || wants_search_index(segment, options);
-}
 
 std::uint64_t IdleJobs::compressible_bytes(Index applied) const {
   std::uint64_t bytes = 0;

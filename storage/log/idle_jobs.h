@@ -32,12 +32,6 @@
 
 namespace lignum::storage {
 
-// True if the segment is sealed and plain, should be compressed, and has not been found
-// incompressible. Its size then says nothing about the space that its records need.
-[[nodiscard]] bool is_backlog(const Segment& segment, const SegmentedLogOptions& options);
-// True if the segment is sealed, and needs compression or a search index.
-[[nodiscard]] bool awaits_conversion(const Segment& segment, const SegmentedLogOptions& options);
-
 // Schedules the idle jobs of a log and applies their results.
 //
 // Part of SegmentedLog; used only on the log's reactor thread. The constructor's arguments must

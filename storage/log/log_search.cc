@@ -1,7 +1,6 @@
 #include "storage/log/log_search.h"
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -23,13 +22,10 @@
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/read_only_file.h"
-#include "storage/format/byte_order.h"
-#include "storage/format/checksums.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
 #include "storage/log/log_contents.h"
-#include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/shard_summaries.h"
 
@@ -503,18 +499,6 @@ std::size_t plan_active(const LogContents& log, ShardCursor& cursor, std::size_t
 }
 
 }  // namespace
-
-Hash128 search_index_key(const Segment& segment) {
-  const SegmentRecord& record = segment.record();
-  const std::array<std::uint64_t, 7> traits = {
-      segment.owner().group.value(), segment.id().value(),   record.before.chain.low,
-      record.before.chain.high,      record.after.chain.low, record.after.chain.high,
-      segment.entry_bytes()};
-  std::array<std::byte, sizeof traits> bytes{};
-  for (std::size_t i = 0; i < traits.size(); ++i)
-    store_le<std::uint64_t>(bytes, 8 * i, traits.at(i));
-  return group_chain(bytes);
-}
 
 SearchPlan LogContents::search_shards(std::span<const SearchedShard> shards,
                                       const SearchOptions& options,

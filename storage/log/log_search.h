@@ -114,9 +114,6 @@ class BatchCollector {
 // deterministic.
 inline constexpr std::size_t kSearchBytesMax = std::size_t{32} << 20;
 
-// Returns the key of a sealed segment's search index, which changes if any of its entries does.
-[[nodiscard]] Hash128 search_index_key(const Segment& segment);
-
 // The batches of a shard from SearchedShard::from on, whatever their levels.
 struct ShardBatches {
   SearchedShard shard;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
@@ -26,10 +27,11 @@
 #include "storage/columns/column_file.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/read_only_file.h"
+#include "storage/format/byte_order.h"
+#include "storage/format/checksums.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 
 namespace lignum::storage {
@@ -330,6 +332,18 @@ Result<std::uint64_t> Segment::verify_compressed() {
   }
   lose_search_index();
   return record_.file_bytes;
+}
+
+Hash128 search_index_key(const Segment& segment) {
+  const SegmentRecord& record = segment.record();
+  const std::array<std::uint64_t, 7> traits = {
+      segment.owner().group.value(), segment.id().value(),   record.before.chain.low,
+      record.before.chain.high,      record.after.chain.low, record.after.chain.high,
+      segment.entry_bytes()};
+  std::array<std::byte, sizeof traits> bytes{};
+  for (std::size_t i = 0; i < traits.size(); ++i)
+    store_le<std::uint64_t>(bytes, 8 * i, traits.at(i));
+  return group_chain(bytes);
 }
 
 std::shared_ptr<const SegmentIndex> FooterCache::find(const Segment& segment) {

@@ -261,6 +261,9 @@ class Segment : public std::enable_shared_from_this<Segment> {
 
 using SegmentPtr = std::shared_ptr<Segment>;
 
+// Returns the key of a sealed segment's search index, which changes if any of its entries does.
+[[nodiscard]] Hash128 search_index_key(const Segment& segment);
+
 // An LRU cache of segment indexes (decoded footers), shared by the ReadPlans of one log. Keyed by
 // segment id and the Raft index of the segment's last entry, so that a truncation of the log
 // invalidates the cached value. Thread-safe.

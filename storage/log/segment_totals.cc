@@ -14,7 +14,6 @@
 #include "raft/base/check.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
@@ -87,7 +86,37 @@ Measures& edit(Segment& segment, std::vector<Segment*>& changed) {
   return tally.measures;
 }
 
+bool wants_search_index(const Segment& segment, const SegmentedLogOptions& options) {
+  return options.search_keys.extract && segment.record().sealed &&
+         !segment.extras().compressed_bytes && !segment.shards().empty() &&
+         !segment.has_search_index();
+}
+
+// True if the segment is sealed, and needs compression or a search index.
+bool awaits_conversion(const Segment& segment, const SegmentedLogOptions& options) {
+  return wants_compression(segment, options) || wants_search_index(segment, options);
+}
+
 }  // namespace
+
+bool is_untried(const Segment& segment, const SegmentedLogOptions& options) {
+  const Segment::Extras& extras = segment.extras();
+  return options.compress && segment.record().sealed && !extras.incompressible &&
+         !extras.compressed_bytes;
+}
+
+bool wants_compression(const Segment& segment, const SegmentedLogOptions& options) {
+  if (is_untried(segment, options)) return true;
+  const Segment::Extras& extras = segment.extras();
+  const bool outdated = options.search_keys.extract && !segment.has_search_index();
+  return options.compress && extras.compressed_bytes && outdated && !extras.incompressible;
+}
+
+bool is_backlog(const Segment& segment, const SegmentedLogOptions& options) {
+  // Only a segment that has stayed plain gets a separate search index. Unlike the flag, that file
+  // survives a restart, after which it would take long to try all of a large log again.
+  return is_untried(segment, options) && segment.extras().search_index_bytes == 0;
+}
 
 bool SegmentSpace::is_sparse(std::uint64_t live, std::uint64_t percent) const {
   return live < frames_end * percent / 100 && live < entry_bytes;

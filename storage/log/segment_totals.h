@@ -30,6 +30,14 @@ inline constexpr std::uint64_t kSparsePercent = 50;
 // Otherwise the records of protected streams would pin the evicted ones next to them.
 inline constexpr std::uint64_t kSparsePercentAboveLimit = 90;
 
+// True if the segment should be compressed, and no job has done that or found it pointless.
+[[nodiscard]] bool is_untried(const Segment& segment, const SegmentedLogOptions& options);
+// True if it is untried, or is compressed and its search index is outdated.
+[[nodiscard]] bool wants_compression(const Segment& segment, const SegmentedLogOptions& options);
+// True if the segment is sealed and plain, should be compressed, and has not been found
+// incompressible. Its size then says nothing about the space that its records need.
+[[nodiscard]] bool is_backlog(const Segment& segment, const SegmentedLogOptions& options);
+
 // The sizes from which the accounts of a sealed segment follow, in bytes. The arguments of the
 // methods are sizes of entries before compression.
 struct SegmentSpace {

@@ -27,7 +27,6 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/background_io.h"
 #include "storage/io/file.h"
-#include "storage/log/log_search.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"

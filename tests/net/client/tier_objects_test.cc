@@ -33,7 +33,6 @@
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
 #include "storage/log/column_bundle.h"
-#include "storage/log/log_search.h"
 #include "storage/log/segment.h"
 #include "storage/object/object_store.h"
 
