@@ -166,7 +166,7 @@ Result<void> GroupWriter::finish(WallTime closed, const StateMachine& machine) {
   TRY(stage_->finish());
   auto job = log_->take_restore(std::move(stage_));
   TRY(job->run());
-  log_->complete_restore(std::move(job));
+  log_->complete_flush(std::move(job));
   // This removes the empty segment with which the log was created.
   while (!work_.empty()) {
     auto [work, done] = std::move(work_.front());

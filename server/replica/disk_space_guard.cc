@@ -19,6 +19,7 @@
 #include "server/base/env.h"
 #include "server/replica/housekeeper.h"
 #include "storage/log/log.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::server {
 
@@ -49,7 +50,7 @@ bool DiskSpaceGuard::claim(std::size_t bytes, std::size_t all) {
   if (!log_.prepare_error() || all <= log_.space_in_segment()) return false;
   claimed_ = true;
   if (!large_commands_ || bytes + kLogEntryOverheadBytes <= kReserveBytes) return false;
-  log_.expect_housekeeping(all);
+  log_.expect(all, storage::SpaceUse::kTrims);
   return true;
 }
 
@@ -135,7 +136,7 @@ void DiskSpaceGuard::receive(raft::Message message) {
     const Entry& first = std::get<raft::AppendEntries>(message.body).entries.front();
     if (first.header.kind == EntryKind::kCommand)
       claim(first.payload.size(), bytes + kLogEntryOverheadBytes);
-    log_.expect_replicated(bytes + kLogEntryOverheadBytes);
+    log_.expect(bytes + kLogEntryOverheadBytes, storage::SpaceUse::kReplicated);
     const storage::SpaceStatus found = space(bytes);
     if (found == storage::SpaceStatus::kNoSpace)
       overrun_until_ = env_.now().monotonic + kOverrunPause;
@@ -190,7 +191,7 @@ bool DiskSpaceGuard::keep_reclaiming_entries(raft::Message& message) {
       storage::SpaceStatus::kReady) {
     // The leader had room for a large command, such as an erasure, and all trims wait behind it.
     if (bytes > kReserveBytes && claimed_) {
-      log_.expect_housekeeping(bytes);
+      log_.expect(bytes, storage::SpaceUse::kTrims);
       housekeeper_.free_command_segments(false);
     }
     return false;

@@ -130,9 +130,9 @@ void LogWriter::require_reopen(const Error& error, std::string_view what) {
 bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
   EntryHeader& header = entry.header;
   if (own && header.term == *own) {
-    header.previous_chain = log_.last_chain();
-  } else if (header.previous_chain != log_.last_chain() ||
-             header.append_time <= log_.last_append_time()) {
+    header.previous_chain = log_.position().chain;
+  } else if (header.previous_chain != log_.position().chain ||
+             header.append_time <= log_.position().append_time) {
     // Raft compares only terms and indexes. The chain also detects logs that agree in those but
     // differ in content, which an acknowledgment of this entry would conceal.
     broken_ = true;
@@ -147,7 +147,7 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
     (void)log_.space(entry.payload.size());
   }
   log_.append({&entry, 1});
-  events_.on_staged(entry, log_.last_chain());
+  events_.on_staged(entry, log_.position().chain);
   return true;
 }
 
@@ -250,12 +250,10 @@ void LogWriter::flushed(const Result<void>& outcome) {
   CHECK(!flushes_.empty());
   PendingFlush pending = std::move(flushes_.front());
   flushes_.pop_front();
+  if (pending.job != nullptr) log_.complete_flush(std::move(pending.job));
   if (pending.restored) {
-    log_.complete_restore(std::move(pending.job));
     events_.on_restored();
     put(std::move(*pending.restored));
-  } else if (pending.job != nullptr) {
-    log_.complete_flush(std::move(pending.job));
   }
   for (raft::PersistOp& operation : pending.operations) {
     events_.on_persisted(std::move(operation));

@@ -537,7 +537,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
       log_(std::move(deps.log)),
       core_(deps.raft, std::move(deps.boot)),
       max_append_time_(deps.max_append_time),
-      clock_(std::max(log_->last_append_time(), applied.append_time), max_append_time_),
+      clock_(std::max(log_->position().append_time, applied.append_time), max_append_time_),
       confirmed_clock_(deps.clock_stability_period, env_.now()),
       applied_(applied),
       writer_({.group = group_,

@@ -33,7 +33,6 @@
 #include <memory>
 #include <optional>
 #include <span>
-#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
@@ -43,6 +42,7 @@
 #include "storage/format/log_position.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -215,19 +215,6 @@ class IdleJob {
   std::atomic<bool> cancelled_ = false;
 };
 
-// Returns a step that verifies entries by reading them.
-[[nodiscard]] inline ScrubStep scrub_by_reading(RetainedRead read, Index after) {
-  return [read = std::move(read), after]() mutable -> Result<Scrubbed> {
-    TRY_ASSIGN(items, read());
-    Scrubbed done{.last = after};
-    for (const RetainedItem& item : items) {
-      done.last = item.skip_to ? item.skip_to->id.index : item.entry.header.index;
-      done.bytes += item.entry.payload.size();
-    }
-    return done;
-  };
-}
-
 // How a log behaves on a node that has a disk limit (docs/design/0040-disk-limit.md).
 struct DiskLimitPolicy {
   // The size to which new segments may grow; a multiple of 4 KiB.
@@ -295,11 +282,11 @@ class Log {
  public:
   virtual ~Log() = default;
 
-  // The contents of the log, staged entries included.
-  [[nodiscard]] virtual Index first_index() const = 0;   // lowest index that can be read
-  [[nodiscard]] virtual LogId last() const = 0;          // index 0 if the log is empty
-  [[nodiscard]] virtual Hash128 last_chain() const = 0;  // hash chain after last()
-  [[nodiscard]] virtual WallTime last_append_time() const = 0;
+  // The lowest index that can be read.
+  [[nodiscard]] virtual Index first_index() const = 0;
+  // The end of the log, staged entries included. Its index is 0 if the log is empty.
+  [[nodiscard]] virtual LogPosition position() const = 0;
+  [[nodiscard]] LogId last() const { return position().id; }
   // The last index that is flushed to disk.
   [[nodiscard]] virtual Index durable() const = 0;
 
@@ -310,14 +297,12 @@ class Log {
   // even on a full disk, because it may use half of the 32 KiB kept free at the end of every
   // segment.
   [[nodiscard]] virtual SpaceStatus housekeeping_space(std::size_t bytes) = 0;
-  // Called by a follower before space(). On a full disk, starts preallocating a small segment from
-  // the space that a leader leaves free. Equal disks fill up at slightly different entries, and a
-  // follower that could not store the leader's last batches would never receive the trims behind
-  // them.
-  virtual void expect_replicated(std::size_t /*bytes*/) {}
-  // The same for an entry that leads to free space, but is too large for the reserve. Its segment
-  // comes from the work space.
-  virtual void expect_housekeeping(std::size_t /*bytes*/) {}
+  // Called before space(). On a full disk, starts preallocating a small segment for `bytes` of
+  // entries from the margin of `use`, unless they fit. A follower passes kReplicated: equal disks
+  // fill up at slightly different entries, and if it could not store the leader's last batches, it
+  // would never receive the trims behind them. kTrims is for an entry that leads to free space, but
+  // is too large for the reserve; its segment comes from the work space.
+  virtual void expect(std::size_t /*bytes*/, SpaceUse /*use*/) {}
   // Returns the most bytes that space() accepts without another segment.
   [[nodiscard]] virtual std::size_t space_in_segment() const { return 0; }
   // Stages entries. Their indexes must continue last(), and each header's previous_chain must equal
@@ -542,9 +527,7 @@ class Log {
   }
   // Verifies the start of the range (after, to] as it is on the disk. The arguments are those of
   // read_retained(), but a compressed segment is always verified whole.
-  [[nodiscard]] virtual ScrubStep scrub(Index after, Index to, std::size_t bytes_max) {
-    return scrub_by_reading(read_retained(after, to, bytes_max), after);
-  }
+  [[nodiscard]] virtual ScrubStep scrub(Index after, Index to, std::size_t bytes_max) = 0;
   // Begins a replacement log (StagedLog, unrelated to the staged changes of append()): segments
   // that are written beside the current ones, continue this log at `after` (one of boundaries(), or
   // index 0), and later replace everything after that position. This log is unchanged until
@@ -556,12 +539,10 @@ class Log {
   // Returns a job that replaces everything after stage->after() by the entries of the replacement
   // log `stage`. The replacement log must be finished, everything flushed and no job of any kind
   // running (CHECKed). The switch is atomic: after a crash the log is either the old one or the new
-  // one. Until complete_restore() this object still shows the old log, and nothing may be appended
-  // or truncated.
+  // one. Until the job is passed to complete_flush(), this object still shows the old log, and
+  // nothing may be appended or truncated.
   [[nodiscard]] virtual std::unique_ptr<FlushJob> take_restore(
       std::unique_ptr<StagedLog> stage) = 0;
-  // Called on the reactor thread after `job` succeeded.
-  virtual void complete_restore(std::unique_ptr<FlushJob> job) = 0;
 
   struct Usage {
     std::uint64_t bytes = 0;       // uncompressed size of the segments

@@ -569,9 +569,14 @@ ScrubStep LogContents::scrub(Index after, Index to, std::size_t bytes_max) const
   std::vector<std::pair<Index, SegmentPtr>> sealed;
   for (auto at = reached.begin(); at != compressed; ++at)
     sealed.emplace_back((*at)->record().after.id.index, *at);
-  return [read = scrub_by_reading(read_retained(after, to, bytes_max), after),
+  return [read = read_retained(after, to, bytes_max), after,
           sealed = std::move(sealed)]() mutable -> Result<Scrubbed> {
-    TRY_ASSIGN(done, read());
+    TRY_ASSIGN(items, read());
+    Scrubbed done{.last = after};
+    for (const RetainedItem& item : items) {
+      done.last = item.skip_to ? item.skip_to->id.index : item.entry.header.index;
+      done.bytes += item.entry.payload.size();
+    }
     for (const auto& [last, segment] : sealed) {
       if (last > done.last) break;
       TRY(segment->load_index());

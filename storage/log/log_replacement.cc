@@ -274,10 +274,10 @@ std::unique_ptr<FlushJob> SegmentedLog::take_restore(std::unique_ptr<StagedLog> 
 
 // The log in memory changes only here, on the reactor. Reads that were planned while the job ran
 // still used the old segments, which is why the job does not delete them.
-void SegmentedLog::complete_restore(std::unique_ptr<FlushJob> job) {
+void SegmentedLog::complete_restore(FlushJob& job) {
   CHECK(flushes_in_flight_ == 1);
   --flushes_in_flight_;
-  auto& restore = dynamic_cast<Restore&>(*job);
+  auto& restore = dynamic_cast<Restore&>(job);
   const auto old = contents_.segments.all();
   const auto first_removed = std::ranges::partition_point(old, [&](const SegmentPtr& segment) {
     return stays(segment->record(), restore.stage->after().id.index);

@@ -473,17 +473,18 @@ std::unique_ptr<FlushJob> SegmentedLog::take_flush() {
 }
 
 void SegmentedLog::complete_flush(std::unique_ptr<FlushJob> job) {
+  auto* const flush = dynamic_cast<LogFlush*>(job.get());
+  if (flush == nullptr) return complete_restore(*job);
   CHECK(flushes_in_flight_ != 0);
   --flushes_in_flight_;
-  auto& flush = dynamic_cast<LogFlush&>(*job);
-  CHECK(flush.durable <= contents_.position.id.index);
-  contents_.durable = flush.durable;
+  CHECK(flush->durable <= contents_.position.id.index);
+  contents_.durable = flush->durable;
   // After a roll, the job's position refers to the previous file. Applying it to the new one would
   // declare bytes flushed that are not.
-  if (flush.active == contents_.active()->id()) flushed_end_ = flush.flushed_end;
+  if (flush->active == contents_.active()->id()) flushed_end_ = flush->flushed_end;
   // The footers are on disk only now. Until here, readers needed the indexes in memory.
-  for (const SegmentPtr& segment : flush.sealed) segment->release();
-  writer_->give_back(flush.take_buffer());
+  for (const SegmentPtr& segment : flush->sealed) segment->release();
+  writer_->give_back(flush->take_buffer());
   spares_.on_flushed(demand());
 }
 

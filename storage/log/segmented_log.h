@@ -76,6 +76,7 @@
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
+#include "storage/log/space_ledger.h"
 
 namespace lignum::storage {
 
@@ -115,8 +116,7 @@ class SegmentedLog final : public Log {
   // Writing. log.h documents all overridden methods.
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
-  void expect_replicated(std::size_t bytes) override { expect(bytes, SpaceUse::kReplicated); }
-  void expect_housekeeping(std::size_t bytes) override { expect(bytes, SpaceUse::kTrims); }
+  void expect(std::size_t bytes, SpaceUse use) override;
   [[nodiscard]] std::size_t space_in_segment() const override;
   void append(std::span<const Entry> entries) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_flush() override;
@@ -136,7 +136,6 @@ class SegmentedLog final : public Log {
   [[nodiscard]] std::unique_ptr<StagedLog> begin_stage(const LogPosition& after) override;
   void extend(StagedLog& stage) override;
   [[nodiscard]] std::unique_ptr<FlushJob> take_restore(std::unique_ptr<StagedLog> stage) override;
-  void complete_restore(std::unique_ptr<FlushJob> job) override;
 
   // Preallocation.
   [[nodiscard]] const std::optional<Error>& prepare_error() const override {
@@ -150,18 +149,12 @@ class SegmentedLog final : public Log {
   void stop_preparing() override { spares_.stop(); }
   void release_spare() override { spares_.release(); }
 
-  // Reading. last_chain() is the running hash over all entries. An entry's append time is when the
-  // leader accepted it. A BatchCollector selects the batches that a search returns. boundaries()
-  // are the ends of sealed segments, and read_retained() reads what the cleaner has left.
+  // Reading.
   [[nodiscard]] Index first_index() const override { return contents_.first_index(); }
   [[nodiscard]] bool reuses_offsets(ShardKey shard) const override {
     return reusing_offsets_.contains(shard);
   }
-  [[nodiscard]] LogId last() const override { return contents_.position.id; }
-  [[nodiscard]] Hash128 last_chain() const override { return contents_.position.chain; }
-  [[nodiscard]] WallTime last_append_time() const override {
-    return contents_.position.append_time;
-  }
+  [[nodiscard]] LogPosition position() const override { return contents_.position; }
   [[nodiscard]] Index durable() const override { return contents_.durable; }
   [[nodiscard]] std::optional<LogId> id_at(Index index) const override {
     return contents_.id_at(index);
@@ -287,8 +280,6 @@ class SegmentedLog final : public Log {
 
   // Returns how full the active segment is and how fast it fills, for the timing of preallocation.
   [[nodiscard]] SpareSegments::Demand demand() const;
-  // On a full disk, starts preallocating a segment for `bytes` of entries unless they fit.
-  void expect(std::size_t bytes, SpaceUse use);
   // Returns a segment that the next flush creates, for when none could be preallocated.
   [[nodiscard]] SpareSegments::Spare unprepared_segment();
   // Bytes still available for entries in the active segment, if `reserve` bytes are kept free for
@@ -311,6 +302,8 @@ class SegmentedLog final : public Log {
   // header of the next segment.
   [[nodiscard]] SegmentRecord seal_active(std::uint64_t frames_end);
   void begin_segment(std::function<void(Manifest&)> change);
+  // The part of complete_flush() for a job from take_restore().
+  void complete_restore(FlushJob& job);
   // Makes a new, empty segment the active one.
   void activate(const SegmentRecord& record, SpareSegments::Spare files);
 

@@ -53,14 +53,9 @@ class MemoryLog final : public storage::Log {
   std::size_t shard_reads = 0;
 
   [[nodiscard]] Index first_index() const override { return Index(1); }
-  [[nodiscard]] LogId last() const override {
-    return entries_.empty() ? LogId{} : entries_.back().header.id();
-  }
-  [[nodiscard]] Hash128 last_chain() const override {
-    return entries_.empty() ? Hash128{} : storage::chain_after(entries_.back().header);
-  }
-  [[nodiscard]] WallTime last_append_time() const override {
-    return entries_.empty() ? WallTime() : entries_.back().header.append_time;
+  [[nodiscard]] storage::LogPosition position() const override {
+    if (entries_.empty()) return {};
+    return storage::position_after(entries_.back().header);
   }
   [[nodiscard]] Index durable() const override { return durable_; }
   [[nodiscard]] storage::SpaceStatus space(std::size_t /*bytes*/) override {
@@ -72,7 +67,7 @@ class MemoryLog final : public storage::Log {
   void append(std::span<const Entry> entries) override {
     for (const Entry& entry : entries) {
       CHECK(entry.header.index == last().index.next());
-      CHECK(entry.header.previous_chain == last_chain());
+      CHECK(entry.header.previous_chain == position().chain);
       entries_.push_back(entry);
     }
   }
@@ -197,6 +192,10 @@ class MemoryLog final : public storage::Log {
                                                     std::size_t /*bytes_max*/) override {
     return nullptr;
   }
+  [[nodiscard]] storage::ScrubStep scrub(Index /*after*/, Index /*to*/,
+                                         std::size_t /*bytes_max*/) override {
+    return nullptr;
+  }
   [[nodiscard]] std::unique_ptr<storage::StagedLog> begin_stage(
       const storage::LogPosition& /*after*/) override {
     return nullptr;
@@ -206,7 +205,6 @@ class MemoryLog final : public storage::Log {
       std::unique_ptr<storage::StagedLog> /*stage*/) override {
     return nullptr;
   }
-  void complete_restore(std::unique_ptr<storage::FlushJob> /*job*/) override {}
   [[nodiscard]] std::unique_ptr<storage::FlushJob> take_clean(
       Index /*durable_snapshot_file*/) override {
     return nullptr;

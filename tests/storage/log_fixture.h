@@ -158,7 +158,7 @@ class LogFixture {
     entry.header.group = options.incarnation;
     entry.header.index = log_->last().index.next();
     entry.header.term = Term(term_);
-    entry.header.append_time = log_->last_append_time() + time_step;
+    entry.header.append_time = log_->position().append_time + time_step;
     entry.header.kind = shard ? EntryKind::kBatch : EntryKind::kCommand;
     if (shard) {
       entry.header.shard = *shard;
@@ -168,7 +168,7 @@ class LogFixture {
       model.next[entry.header.shard] = entry.header.base_offset + entry.header.record_count;
       shape_batch(bytes, entry.header);
     }
-    entry.header.previous_chain = log_->last_chain();
+    entry.header.previous_chain = log_->position().chain;
     entry.header.payload_bytes = static_cast<std::uint32_t>(payload_bytes);
     entry.header.payload_crc = crc32c(bytes);
     entry.payload = Payload(std::move(bytes));

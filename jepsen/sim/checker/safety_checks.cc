@@ -354,8 +354,8 @@ void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, co
   const LogId last = replica.log().last();
   if (last == seen.written || last.index == Index()) return;
   auto& chains = groups_[replica.group()].chains;
-  const auto [known, first] = chains.try_emplace(last, replica.log().last_chain());
-  if (!first && known->second != replica.log().last_chain()) {
+  const auto [known, first] = chains.try_emplace(last, replica.log().position().chain);
+  if (!first && known->second != replica.log().position().chain) {
     violation(node, replica.group(),
               fmt::format("its log up to {} differs from that of another replica", show(last)));
   }

@@ -257,8 +257,8 @@ Result<void> OfflineQuorumRecovery::append(storage::Log& log, Entry entry) {
                  : fail(Errc::kNoSpace,
                         "no disk space for the recovery entry; free some space and retry");
   }
-  entry.header.append_time = std::max(deps_.now.wall, log.last_append_time() + Duration(1));
-  entry.header.previous_chain = log.last_chain();
+  entry.header.append_time = std::max(deps_.now.wall, log.position().append_time + Duration(1));
+  entry.header.previous_chain = log.position().chain;
   entry.header.payload_bytes = static_cast<std::uint32_t>(entry.payload.size());
   entry.header.payload_crc = crc32c(entry.payload.bytes());
   log.append(std::span(&entry, 1));

@@ -28,7 +28,7 @@ TEST(CatchUpReader, AbandonsReadOfTruncatedEntries) {
     Entry entry;
     entry.header.index = Index(i);
     entry.header.term = Term(1);
-    entry.header.previous_chain = log.last_chain();
+    entry.header.previous_chain = log.position().chain;
     log.append(std::array{entry});
   }
   const RecentEntries none;

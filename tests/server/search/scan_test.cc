@@ -238,7 +238,7 @@ TEST_F(ScanTest, VisitsEachBlockOnceAndNoSegmentOutsideItsRange) {
   enable_compression();
   WallTime until;
   for (const char* const word : {"one", "two", "three", "four"}) {
-    until = world.log().last_append_time();
+    until = world.log().position().append_time;
     for (std::size_t i = 0; i < kShards; ++i) append_to(i, {{.text = word}, {.text = "other"}});
     seal();
   }

@@ -133,8 +133,8 @@ class SearchedLog : public ::testing::Test {
     entry.header.group = world.options.incarnation;
     entry.header.index = log.last().index.next();
     entry.header.term = Term(1);
-    entry.header.append_time = log.last_append_time() + Duration(10);
-    entry.header.previous_chain = log.last_chain();
+    entry.header.append_time = log.position().append_time + Duration(10);
+    entry.header.previous_chain = log.position().chain;
     log.append({&entry, 1});
     ASSERT_TRUE(world.flush());
     if (entry.header.shard != storage::shard_key(0)) return;

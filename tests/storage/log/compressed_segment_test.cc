@@ -348,7 +348,7 @@ TEST(SpaceLedgerTest, FollowerStoresWhatALeaderWouldRefuse) {
   log.disk.set_capacity(log.disk.used_bytes() + log.world.options.free_bytes_min);
   while (log.world.append_to(shard_key(0), 3000)) ASSERT_TRUE(log.world.flush());
   ASSERT_EQ(log.world.log().space(4000), SpaceStatus::kNoSpace);
-  log.world.log().expect_replicated(4000);
+  log.world.log().expect(4000, SpaceUse::kReplicated);
   EXPECT_EQ(log.world.log().space(4000), SpaceStatus::kReady);
 }
 
@@ -546,7 +546,7 @@ TEST(CompressedSegmentTest, SegmentRemovedDuringJobLeavesNoFiles) {
       ASSERT_TRUE(stage->add({&hole, 1}) && stage->finish());
       auto restore = log.take_restore(std::move(stage));
       ASSERT_TRUE(restore->run());
-      log.complete_restore(std::move(restore));
+      log.complete_flush(std::move(restore));
     };
     remove_segment(0);
     Result<void> outcome = job->run();
@@ -622,7 +622,7 @@ struct Grown {
 
 TEST(StaleSegmentTest, QuietSegmentIsFollowedByOneOfTheMinimumSize) {
   Grown log;
-  const WallTime last = log.world.log().last_append_time();
+  const WallTime last = log.world.log().position().append_time;
   EXPECT_EQ(log.roll_at(last + kHour - kSecond), 0U);
   ASSERT_TRUE(log.world.open());
   EXPECT_EQ(log.roll_at(last + kHour - kSecond), 0U);
@@ -636,7 +636,7 @@ TEST(StaleSegmentTest, QuietSegmentIsFollowedByOneOfTheMinimumSize) {
 TEST(StaleSegmentTest, KeepsTheSpareThatALargeEntryWaitsFor) {
   Grown log;
   Log& opened = log.world.log();
-  const WallTime now = opened.last_append_time() + 2 * kHour;
+  const WallTime now = opened.position().append_time + 2 * kHour;
   const auto tick = [&] {
     EXPECT_EQ(opened.space(3 << 20), SpaceStatus::kReady);
     const std::uint64_t steps = opened.preparation_steps();
@@ -652,7 +652,7 @@ TEST(StaleSegmentTest, FollowerThatCatchesUpKeepsItsSegment) {
   Grown log;
   for (int i = 0; i < 3; ++i) {
     log.append();
-    EXPECT_FALSE(log.world.log().roll_if_stale(log.world.log().last_append_time() + 9 * kHour));
+    EXPECT_FALSE(log.world.log().roll_if_stale(log.world.log().position().append_time + 9 * kHour));
   }
 }
 
@@ -663,7 +663,7 @@ TEST(StaleSegmentTest, OldSegmentInUseIsFollowedByOneOfItsUsedSize) {
   // Makes the segment begin more than eight seconds before its last batch.
   log.world.time_step = 9 * kSecond;
   log.append();
-  const std::uint64_t bytes = log.roll_at(log.world.log().last_append_time());
+  const std::uint64_t bytes = log.roll_at(log.world.log().position().append_time);
   EXPECT_GT(bytes, 2U << 20U);
   EXPECT_LT(bytes, 4U << 20U);
 }

@@ -162,7 +162,7 @@ class Life {
     }
     const ShardKey shard =
         shard_key(static_cast<std::uint32_t>(choices_.below(LogFixture::kShards)));
-    const auto last = static_cast<std::uint64_t>(to_micros(world_->log().last_append_time()));
+    const auto last = static_cast<std::uint64_t>(to_micros(world_->log().position().append_time));
     const auto time = wall_time(static_cast<std::int64_t>(choices_.below(last + 20)));
     if (std::string wrong = difference_of_seek(world_->log(), world_->model, shard, time);
         !wrong.empty()) {

@@ -84,7 +84,7 @@ class Restored {
     TRY_ASSIGN(staged, stage(chunk_size));
     auto job = target.log().take_restore(std::move(staged));
     TRY(job->run());
-    target.log().complete_restore(std::move(job));
+    target.log().complete_flush(std::move(job));
     return {};
   }
 
@@ -104,9 +104,7 @@ TEST(LogRestore, TransfersRetainedEntriesAtAnyChunkSize) {
     const auto restored = logs.restore(chunk_size);
     ASSERT_TRUE(restored) << restored.error().describe();
     SegmentedLog& log = logs.target.log();
-    EXPECT_EQ(log.last(), logs.source.log().last());
-    EXPECT_EQ(log.last_chain(), logs.source.log().last_chain());
-    EXPECT_EQ(log.last_append_time(), logs.source.log().last_append_time());
+    EXPECT_EQ(log.position(), logs.source.log().position());
     EXPECT_EQ(log.durable(), log.last().index);
     EXPECT_EQ(log.id_at(log.last().index), log.last());
     EXPECT_EQ(difference(log, logs.source.model), "");

@@ -38,9 +38,7 @@ struct SampleLog {
     EXPECT_TRUE(world.log().stage_sync_marker());
     EXPECT_TRUE(world.flush());
     EXPECT_GE(world.log().usage().segments, 3U);
-    last = {.id = world.log().last(),
-            .chain = world.log().last_chain(),
-            .append_time = world.log().last_append_time()};
+    last = world.log().position();
     model = world.model;
     disk = disk->clone();
   }
@@ -94,7 +92,7 @@ inline std::string difference_of(SimDisk& disk, const SampleLog& log, const LogE
   world.model = model;
   world.evidence = evidence;
   if (auto opened = world.open(); !opened) return opened.error().describe();
-  if (world.log().last() != log.last.id || world.log().last_chain() != log.last.chain) {
+  if (world.log().last() != log.last.id || world.log().position().chain != log.last.chain) {
     return "it does not end as it did";
   }
   for (const SimDisk::FileInfo& file : disk.files()) {

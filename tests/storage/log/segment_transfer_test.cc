@@ -74,7 +74,7 @@ struct FileTransfer {
     TRY(stage->finish());
     auto job = target.log().take_restore(std::move(stage));
     TRY(job->run());
-    target.log().complete_restore(std::move(job));
+    target.log().complete_flush(std::move(job));
     return {};
   }
   void expect_copy() {

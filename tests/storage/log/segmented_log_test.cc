@@ -431,7 +431,7 @@ void copy_history(LogFixture& world, SimDisk& disk, const SegmentedLogOptions& o
   for (const auto& [index, entry] : world.model.entries) {
     Entry copy = entry;
     copy.header.group = options.incarnation;
-    copy.header.previous_chain = opened->log->last_chain();
+    copy.header.previous_chain = opened->log->position().chain;
     ASSERT_EQ(opened->log->space(entry.payload.size() + 200), SpaceStatus::kReady);
     opened->log->append({&copy, 1});
     auto job = opened->log->take_flush();

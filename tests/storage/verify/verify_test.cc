@@ -265,7 +265,7 @@ TEST(VerifyTest, ChecksRecordBatchChecksum) {
                   .shard = shard_key(0),
                   .record_count = 1,
                   .append_time = wall_time(7),
-                  .previous_chain = log.last_chain()};
+                  .previous_chain = log.position().chain};
   shape_batch(bytes, entry.header);
   bytes[100] = std::byte{4};
   entry.header.payload_bytes = 200;
