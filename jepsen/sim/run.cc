@@ -352,7 +352,7 @@ class Run final : public NodeObserver {
     if (const auto found = apart()) return found->describe();
     for (const auto& node : nodes_) {
       for (const server::Replica* replica : node->host()->replicas()) {
-        if (replica->log().purge_backlog().segments == 0) continue;
+        if (replica->log_cleaning().purge_backlog().segments == 0) continue;
         return fmt::format("node {}, group {}: a purge does not end", node->number(),
                            replica->group().value());
       }

@@ -355,7 +355,8 @@ void App::Impl::charge_retained_data() {
   for (const auto& [id, hosted_group] : *groups) {
     // A halted group refuses the task, and is not counted.
     static_cast<void>(router.on_group(id, [sum = retained_bytes_](DataGroup& group) {
-      *sum += group.replica().log().usage().memory_bytes + group.state().producer_memory_bytes();
+      *sum += group.replica().log_accounting().usage().memory_bytes +
+              group.state().producer_memory_bytes();
     }));
   }
 }

@@ -18,7 +18,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/space_ledger.h"
 #include "storage/text/units.h"
 

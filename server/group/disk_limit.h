@@ -30,7 +30,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/io/disk_reserve.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::server {
@@ -93,7 +93,7 @@ class DiskLimit {
 
   struct Usage {
     std::uint64_t bytes = 0;
-    // See the methods of storage::Log with these names.
+    // See the methods of storage::LogAccounting with these names.
     std::uint64_t overhead_bytes = 0;
     std::uint64_t compressible_bytes = 0;
     // True if the log cannot get its next segment for lack of space.

@@ -36,7 +36,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 
@@ -225,7 +225,7 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
   if (first > to) return finish(request, {}, to, std::move(reply));
   using Items = Result<std::vector<storage::RetainedItem>>;
   env_.run<Items>(Pool::kRead,
-                  replica_.log().read_retained(Index(first.value() - 1), to, kBatchesBytes),
+                  replica_.raft_log().read_retained(Index(first.value() - 1), to, kBatchesBytes),
                   [this, alive = lifetime_.flag(), request, to,
                    reply = std::move(reply)](Result<Items> items) mutable {
                     if (!items) return reply(refuse(items.error()));

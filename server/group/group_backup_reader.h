@@ -24,7 +24,6 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
 
 namespace lignum::server {
 

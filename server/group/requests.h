@@ -30,7 +30,7 @@
 #include "server/state/shard/producer_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 

@@ -13,12 +13,12 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 
 std::optional<TierUsage> tier_usage_of(ShardKey key, const ShardState& state,
-                                       const storage::Log& log, const Router& router) {
+                                       const storage::LogReader& log, const Router& router) {
   const auto table = router.table();
   const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
   const Shard& shard = state.shards().at(key);

@@ -12,7 +12,7 @@ namespace lignum::wire {
 class TierStatus;
 }
 namespace lignum::storage {
-class Log;
+class LogReader;
 }
 
 namespace lignum::server {
@@ -31,7 +31,8 @@ struct TierUsage {
 // Measures the open shard `key`, or returns nullopt if it is not tiered. Call it on the reactor of
 // the group that owns `state` and `log`. It reads no file.
 [[nodiscard]] std::optional<TierUsage> tier_usage_of(ShardKey key, const ShardState& state,
-                                                     const storage::Log& log, const Router& router);
+                                                     const storage::LogReader& log,
+                                                     const Router& router);
 
 // Both add `part` to `sum`, which keeps the earlier of their times.
 void add_tier_usage(const TierUsage& part, wire::TierStatus& sum);

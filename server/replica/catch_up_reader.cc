@@ -17,7 +17,8 @@
 #include "raft/options.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "storage/log/log.h"
+#include "storage/log/raft_log.h"
+#include "storage/log/read_plan.h"
 
 namespace lignum::server {
 
@@ -88,7 +89,7 @@ void RecentEntries::pop_front() {
   items_.pop_front();
 }
 
-CatchUpReader::CatchUpReader(Env& env, storage::Log& log, const RecentEntries& recent,
+CatchUpReader::CatchUpReader(Env& env, const storage::RaftLog& log, const RecentEntries& recent,
                              Supply supply)
     : env_(env), log_(log), recent_(recent), supply_(std::move(supply)) {}
 

@@ -16,7 +16,7 @@
 #include "raft/entry.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "storage/log/log.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
@@ -78,7 +78,7 @@ class CatchUpReader {
   using Supply = std::function<void(const raft::Fetch&, Result<std::vector<Entry>>)>;
 
   // References must outlive this object.
-  CatchUpReader(Env& env, storage::Log& log, const RecentEntries& recent, Supply supply);
+  CatchUpReader(Env& env, const storage::RaftLog& log, const RecentEntries& recent, Supply supply);
 
   // Starts to get the requested entries. The result goes to `supply`.
   void fetch(const raft::Fetch& fetch);
@@ -91,7 +91,7 @@ class CatchUpReader {
   void read(const raft::Fetch& fetch);
 
   Env& env_;
-  storage::Log& log_;
+  const storage::RaftLog& log_;
   const RecentEntries& recent_;
   Supply supply_;
   std::vector<raft::Fetch> waiting_;

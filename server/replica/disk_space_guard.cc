@@ -18,7 +18,7 @@
 #include "raft/messages.h"
 #include "server/base/env.h"
 #include "server/replica/housekeeper.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/log/space_ledger.h"
 
 namespace lignum::server {

@@ -19,7 +19,7 @@
 #include "raft/messages.h"
 #include "server/base/env.h"
 #include "server/replica/housekeeper.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 
@@ -65,7 +65,7 @@ class DiskSpaceGuard {
   struct Deps {
     GroupId group;
     Env& env;
-    storage::Log& log;
+    storage::LogSpace& log;
     // Schedules the replica's checkpoints, and reports their backlog.
     Housekeeper& housekeeper;
   };
@@ -137,13 +137,13 @@ class DiskSpaceGuard {
 
   const GroupId group_;
   Env& env_;
-  storage::Log& log_;
+  storage::LogSpace& log_;
   Housekeeper& housekeeper_;
   Host& host_;
 
   // Bytes of the entries that are proposed and not staged.
   std::size_t unstaged_bytes_ = 0;
-  // The bytes that found no space, and the value of Log::preparation_steps() at the last check.
+  // The bytes that found no space, and LogSpace::preparation_steps() at the last check.
   std::optional<std::size_t> missed_;
   std::uint64_t preparation_steps_ = 0;
 

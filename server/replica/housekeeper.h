@@ -21,13 +21,14 @@
 #include "server/base/state_machine.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
 // The effect of a proposed log entry on disk usage: an append takes space, whereas a trim, which
 // deletes old records, eventually frees some. Entries that free space are still accepted if the
-// disk is full (storage::Log::housekeeping_space).
+// disk is full (storage::LogSpace::housekeeping_space).
 enum class EntryUse : std::uint8_t { kTakesSpace, kFreesSpace };
 
 // The assumed overhead of one entry in bytes. An entry counts as its payload size plus this.
@@ -58,7 +59,7 @@ class Housekeeper {
   struct Deps {
     GroupId group;
     Env& env;
-    storage::Log& log;
+    storage::LogCleaning& log;
     StateMachine& machine;
     // The last entry applied to `machine`. Read at the start of each checkpoint.
     const AppliedPosition& applied;
@@ -132,7 +133,7 @@ class Housekeeper {
 
   const GroupId group_;
   Env& env_;
-  storage::Log& log_;
+  storage::LogCleaning& log_;
   StateMachine& machine_;
   const AppliedPosition& applied_;
   std::unique_ptr<Checkpoints> checkpoints_;

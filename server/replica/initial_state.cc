@@ -14,7 +14,7 @@
 #include "raft/entry.h"
 #include "raft/log_view.h"
 #include "raft/membership.h"
-#include "storage/log/log.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
@@ -23,7 +23,7 @@ namespace {
 // Bytes of the tail that are read at once.
 constexpr std::size_t kReadBytes = std::size_t{4} << 20;
 
-Result<LogId> id_at(const storage::Log& log, Index index) {
+Result<LogId> id_at(const storage::RaftLog& log, Index index) {
   if (index == Index(0)) return LogId{};
   const auto id = log.id_at(index);
   // The log was just opened and contains the entry, so this is a read error.
@@ -33,7 +33,7 @@ Result<LogId> id_at(const storage::Log& log, Index index) {
   return *id;
 }
 
-Result<std::vector<raft::TermRun>> term_runs(const storage::Log& log, Index from) {
+Result<std::vector<raft::TermRun>> term_runs(const storage::RaftLog& log, Index from) {
   std::vector<raft::TermRun> runs;
   const Index last = log.last().index;
   while (from <= last) {
@@ -57,7 +57,8 @@ Result<std::vector<raft::TermRun>> term_runs(const storage::Log& log, Index from
 }
 
 // Adds the configurations above `applied`.
-Result<void> read_configs(storage::Log& log, Index applied, std::vector<raft::ConfigAt>& configs) {
+Result<void> read_configs(const storage::RaftLog& log, Index applied,
+                          std::vector<raft::ConfigAt>& configs) {
   Index next = applied.next();
   while (next <= log.last().index) {
     TRY_ASSIGN(entries, log.read(next, log.last().index, kReadBytes)->run());
@@ -74,7 +75,7 @@ Result<void> read_configs(storage::Log& log, Index applied, std::vector<raft::Co
 
 }  // namespace
 
-Result<raft::InitialState> read_initial_state(storage::Log& log, const BootInfo& info) {
+Result<raft::InitialState> read_initial_state(const storage::RaftLog& log, const BootInfo& info) {
   const Index first = log.first_index();
   CHECK(first > Index(0) && info.applied.index.next() >= first);
   TRY_ASSIGN(base, id_at(log, Index(first.value() - 1)));

@@ -12,7 +12,7 @@
 #include "raft/config_history.h"
 #include "raft/core.h"
 #include "raft/hard_state.h"
-#include "storage/log/log.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
@@ -31,7 +31,7 @@ struct BootInfo {
 
 // Fails with kCorrupt if the log cannot be read, or if its entry at the index of `applied` is a
 // different one.
-[[nodiscard]] Result<raft::InitialState> read_initial_state(storage::Log& log,
+[[nodiscard]] Result<raft::InitialState> read_initial_state(const storage::RaftLog& log,
                                                             const BootInfo& info);
 
 }  // namespace lignum::server

@@ -18,7 +18,7 @@
 #include "raft/hard_state.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "storage/log/log.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
@@ -35,6 +35,7 @@ constexpr Duration kRetry = kSecond;
 LogWriter::LogWriter(Deps deps, Events& events)
     : group_(deps.group),
       log_(deps.log),
+      space_(deps.space),
       env_(deps.env),
       save_hard_state_(std::move(deps.save_hard_state)),
       events_(events) {}
@@ -144,7 +145,7 @@ bool LogWriter::put_entry(Entry& entry, std::optional<Term> own) {
     return false;
   } else {
     // No space was requested for this entry, but the next segment must still be prepared.
-    (void)log_.space(entry.payload.size());
+    (void)space_.space(entry.payload.size());
   }
   log_.append({&entry, 1});
   events_.on_staged(entry, log_.position().chain);
@@ -160,7 +161,7 @@ void LogWriter::put_held() {
 }
 
 void LogWriter::launch() {
-  if (broken_ || flushes_.size() == storage::Log::kFlushesInFlightMax) return;
+  if (broken_ || flushes_.size() == storage::RaftLog::kFlushesInFlightMax) return;
   if (waiting_ > 0 || (!flushes_.empty() && flushes_.front().truncates)) return;
   PendingFlush pending{.job = log_.take_flush(), .operations = {}};
   // While a flush runs, the log may withhold a job although it has unwritten bytes. The staged
@@ -285,7 +286,7 @@ std::optional<MonotonicTime> LogWriter::on_timer(const Now& now) {
   }
   if (idle_at_ && *idle_at_ <= now.monotonic) {
     idle_at_.reset();
-    log_.release_spare();
+    space_.release_spare();
   }
   std::optional<MonotonicTime> next;
   for (const auto& at : {sync_marker_at_, idle_at_, retry_at_}) {

@@ -26,7 +26,8 @@
 #include "raft/hard_state.h"
 #include "raft/output.h"
 #include "server/base/env.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
+#include "storage/log/raft_log.h"
 
 namespace lignum::server {
 
@@ -38,8 +39,8 @@ namespace lignum::server {
 //        └─ held: a truncation and all operations after it, until ──┘
 //           no flush is running
 //
-// At most Log::kFlushesInFlightMax flushes run at a time, and they complete in order. Operations
-// staged meanwhile share the next flush.
+// At most RaftLog::kFlushesInFlightMax flushes run at a time, and they complete in order.
+// Operations staged meanwhile share the next flush.
 //
 // The installation of a snapshot (PersistOp.restore) is a flush of its own; no other flush runs at
 // the same time. When it is done, the new log replaces the old one, and the entries of the
@@ -56,7 +57,7 @@ class LogWriter {
   // order, and stops at the first error.
   struct Restore {
     Work before;
-    // Makes the snapshot's log durable in place of the old log. From Log::take_restore().
+    // Makes the snapshot's log durable in place of the old log. From take_restore().
     std::unique_ptr<storage::FlushJob> job;
     Work after;
   };
@@ -92,7 +93,8 @@ class LogWriter {
 
   struct Deps {
     GroupId group;
-    storage::Log& log;
+    storage::RaftLog& log;
+    storage::LogSpace& space;
     Env& env;
     // Makes a hard state durable. Called from a flush thread, one call at a time.
     std::function<Result<void>(const raft::HardState&)> save_hard_state;
@@ -162,7 +164,8 @@ class LogWriter {
   void flushed(const Result<void>& outcome);
 
   const GroupId group_;
-  storage::Log& log_;
+  storage::RaftLog& log_;
+  storage::LogSpace& space_;
   Env& env_;
   std::function<Result<void>(const raft::HardState&)> save_hard_state_;
   Events& events_;
@@ -171,7 +174,7 @@ class LogWriter {
   std::deque<Held> held_;
   // Operations for the next flush.
   std::vector<raft::PersistOp> staged_;
-  // Running flushes, in order; at most Log::kFlushesInFlightMax.
+  // Running flushes, in order; at most RaftLog::kFlushesInFlightMax.
   std::deque<PendingFlush> flushes_;
   // The number of flushes that wait for another attempt, and the time of that attempt.
   std::size_t waiting_ = 0;

@@ -51,7 +51,7 @@
 #include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 
@@ -542,6 +542,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
       applied_(applied),
       writer_({.group = group_,
                .log = *log_,
+               .space = *log_,
                .env = env_,
                .save_hard_state = std::move(deps.save_hard_state)},
               *this),
@@ -584,6 +585,7 @@ Replica::Replica(ReplicaDeps deps, AppliedPosition applied, StateMachine& machin
                  .incarnation = incarnation_,
                  .env = env_,
                  .log = *log_,
+                 .reader = *log_,
                  .checkpoints = housekeeper_.checkpoints(),
                  .ready = [this](const net::SnapshotOffer& offer) { on_snapshot_ready(offer); },
                  .feature_level = deps.feature_level,

@@ -49,7 +49,12 @@
 #include "server/replica/snapshot/snapshot_sender.h"
 #include "storage/format/feature_level.h"
 #include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_cleaning.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
 #include "storage/log/staged_log.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::server {
 
@@ -136,7 +141,7 @@ struct ReplicaStatus {
   Index log_last;
   // While a snapshot is being received: the last of its entries that has arrived. Otherwise 0.
   Index received;
-  storage::Log::Usage usage;
+  storage::LogUsage usage;
   std::string corruption;  // empty if there is none
   // Why the log cannot grow now, or a note that the disk is stuck. Empty if the log can grow and
   // the disk responds.
@@ -331,8 +336,15 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   [[nodiscard]] std::optional<Duration> agreed_wall_ahead(const Now& now) const {
     return confirmed_clock_.agreed_ahead(core_.membership(), core_.self(), now);
   }
-  [[nodiscard]] storage::Log& log() { return *log_; }
-  [[nodiscard]] const storage::Log& log() const { return *log_; }
+  // The parts of the log (storage/log/log.h). None of them can append or truncate.
+  [[nodiscard]] storage::LogReader& log() { return *log_; }
+  [[nodiscard]] const storage::LogReader& log() const { return *log_; }
+  [[nodiscard]] const storage::TransferableLog& raft_log() const { return *log_; }
+  [[nodiscard]] storage::LogSpace& log_space() const { return *log_; }
+  [[nodiscard]] storage::LogAccounting& log_accounting() const { return *log_; }
+  [[nodiscard]] storage::LogCleaning& log_cleaning() const { return *log_; }
+  // The whole log, bypassing Raft. Only for a replica that is not running.
+  [[nodiscard]] storage::Log& offline_log() { return *log_; }
   [[nodiscard]] const Checkpoints& checkpoints() const { return housekeeper_.checkpoints(); }
   [[nodiscard]] const raft::Core& core() const { return core_; }
   [[nodiscard]] ReplicaStatus status() const;

@@ -28,7 +28,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/format/record_erasure.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/vector.h"

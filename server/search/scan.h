@@ -29,7 +29,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_batch_reader.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"

@@ -46,7 +46,6 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
 
 namespace lignum::server {
 

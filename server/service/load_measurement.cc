@@ -68,7 +68,7 @@ struct GroupPart {
 void measure_group(DataGroup& group, std::optional<StreamId> stream, GroupPart& part) {
   part.replica.set_leads(group.replica().admitting());
   part.replica.set_copying(group.replica().admitting() && group.changes_members());
-  part.replica.set_disk_bytes(group.replica().log().usage().disk_bytes);
+  part.replica.set_disk_bytes(group.replica().log_accounting().usage().disk_bytes);
   for (const auto& [key, rate] : group.load()) {
     if (stream && key.stream != *stream) continue;
     wire::ShardLoad& shard = part.shards.emplace_back();

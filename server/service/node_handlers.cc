@@ -41,7 +41,7 @@
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/space_ledger.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"

@@ -33,7 +33,7 @@
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/service/quota.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/exec/sink.h"

@@ -29,7 +29,7 @@
 #include "server/search/scan.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/query.h"

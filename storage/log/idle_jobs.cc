@@ -24,7 +24,7 @@
 #include "storage/columns/index_writer.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"

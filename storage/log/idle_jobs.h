@@ -24,8 +24,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/log/log.h"
 #include "storage/log/log_cleaner.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_contents.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
@@ -41,7 +41,7 @@ class IdleJobs {
   IdleJobs(const LogFiles& files, LogContents& contents, LogCleaner& cleaner)
       : files_(files), contents_(contents), cleaner_(cleaner) {}
 
-  // log.h has the contracts of these three.
+  // LogCleaning and LogAccounting have the contracts of these three.
   [[nodiscard]] std::unique_ptr<IdleJob> take_idle(Index applied, MonotonicTime now);
   [[nodiscard]] Result<void> complete_idle(IdleJob& job, const Result<void>& outcome,
                                            MonotonicTime now);

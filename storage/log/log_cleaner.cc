@@ -27,9 +27,12 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_contents.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"
@@ -401,9 +404,8 @@ bool LogCleaner::active_needs_purge() const {
   return std::ranges::any_of(purge_starts_, has_dead) || std::ranges::any_of(erased_, has_erased);
 }
 
-Log::PurgeBacklog LogCleaner::purge_backlog() const {
-  Log::PurgeBacklog backlog{.segments = files_.remover->failed(),
-                            .in_active = active_needs_purge()};
+PurgeBacklog LogCleaner::purge_backlog() const {
+  PurgeBacklog backlog{.segments = files_.remover->failed(), .in_active = active_needs_purge()};
   if (backlog.in_active) ++backlog.segments;
   const SegmentTotals::Segments& unpurged = totals().unpurged();
   if (unpurged.empty()) return backlog;
@@ -678,18 +680,18 @@ void LogCleaner::forget_dropped_shards() {
   std::erase_if(snapshot_starts_, is_unneeded);
 }
 
-Log::Usage LogCleaner::usage() const {
+LogUsage LogCleaner::usage() const {
   const SegmentSums& sums = audited_totals().sums();
   const Segment& active = *contents_.active();
-  Log::Usage usage{.bytes = sums.bytes + active.record().file_bytes,
-                   .live_bytes = sums.live_bytes,
-                   .segments = contents_.segments.size(),
-                   .wasteful_segments = sums.wasteful_segments,
-                   .disk_bytes = sums.disk_bytes + active.disk_bytes(),
-                   .search_index_bytes = sums.search_index_bytes,
-                   .waiting_segments = totals_.unconverted().size(),
-                   .memory_bytes = sums.memory_bytes,
-                   .accounts = sums.accounts};
+  LogUsage usage{.bytes = sums.bytes + active.record().file_bytes,
+                 .live_bytes = sums.live_bytes,
+                 .segments = contents_.segments.size(),
+                 .wasteful_segments = sums.wasteful_segments,
+                 .disk_bytes = sums.disk_bytes + active.disk_bytes(),
+                 .search_index_bytes = sums.search_index_bytes,
+                 .waiting_segments = totals_.unconverted().size(),
+                 .memory_bytes = sums.memory_bytes,
+                 .accounts = sums.accounts};
   for (const auto& [shard, batches] : contents_.active_index.shards()) {
     const Offset start = start_in(starts_, shard);
     for (const ShardEntry& batch : batches) {

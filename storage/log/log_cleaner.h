@@ -19,9 +19,12 @@
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_contents.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
@@ -43,8 +46,8 @@ struct SegmentCopy;
 // A rewrite also takes in the small segments next to its own. Otherwise a quiet stream with a long
 // retention would keep one file for every segment that its group has written in that time.
 //
-// Part of SegmentedLog; used only on the log's reactor thread. log.h has the full contracts of the
-// methods. The constructor's arguments must outlive this object.
+// Part of SegmentedLog; used only on the log's reactor thread. log_cleaning.h has the full
+// contracts of the methods. The constructor's arguments must outlive this object.
 class LogCleaner {
  public:
   LogCleaner(const LogFiles& files, LogContents& contents, SpareSegments& spares)
@@ -58,7 +61,7 @@ class LogCleaner {
   // Request a purge, and report its progress.
   void set_erased(ShardKey shard, const OffsetSet& erased);
   void purge_dead();
-  [[nodiscard]] Log::PurgeBacklog purge_backlog() const;
+  [[nodiscard]] PurgeBacklog purge_backlog() const;
   std::optional<Error> retry_removals();
   // Returns a job that deletes segments or installs a copy on any thread, or null if there is
   // nothing to do. `durable_snapshot_file` is the index of a state machine snapshot on disk; only
@@ -95,7 +98,7 @@ class LogCleaner {
   // Returns the totals of the sealed segments, after bringing them up to date.
   [[nodiscard]] SegmentTotals& totals() const;
   // The accounts in these two results cover only the sealed segments.
-  [[nodiscard]] Log::Usage usage() const;
+  [[nodiscard]] LogUsage usage() const;
   [[nodiscard]] SpaceForecaster::Inputs forecast_inputs(
       const EvictableUntil& evictable_until) const;
   // Returns how many bytes a trim of the shard to `offset` would free.
@@ -164,8 +167,8 @@ class LogCleaner {
   Starts starts_;
   Starts snapshot_starts_;
   std::deque<StartUpdate> start_updates_;
-  // See Log::set_future_starts(). These must not enter the other maps, because a shard that is
-  // absent at that index may be created after it.
+  // See LogCleaning::set_future_starts(). These must not enter the other maps, because a shard that
+  // is absent at that index may be created after it.
   std::optional<Starts> future_starts_;
   Index future_starts_at_;
   Index pinned_{UINT64_MAX};
@@ -175,7 +178,7 @@ class LogCleaner {
   Starts purge_starts_;
   Index purge_starts_at_;
   bool clean_in_flight_ = false;
-  // See Log::set_temporary().
+  // See LogCleaning::set_temporary().
   Starts temporary_;
   // A cache; see totals().
   mutable SegmentTotals totals_;

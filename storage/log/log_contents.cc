@@ -26,13 +26,15 @@
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/read_plan.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_list.h"
 #include "storage/log/segment_transfer.h"
 #include "storage/log/shard_parts.h"
 #include "storage/log/shard_summaries.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::storage {
 

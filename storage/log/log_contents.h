@@ -19,10 +19,12 @@
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/read_plan.h"
 #include "storage/log/retained_entry_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_list.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::columns {
 class ColumnCache;
@@ -58,7 +60,7 @@ class TailCache {
 // Memory that an entry is assumed to use in addition to its payload.
 inline constexpr std::size_t kCachedEntryBytes = 192;
 
-// Like Log::read_shard(), for a single sealed segment that need not belong to a log.
+// Like LogReader::read_shard(), for a single sealed segment that need not belong to a log.
 [[nodiscard]] std::unique_ptr<ReadPlan> read_sealed_segment(SegmentPtr segment, ShardKey shard,
                                                             const ShardReadOptions& options);
 

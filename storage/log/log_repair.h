@@ -20,8 +20,8 @@
 // A peer may have removed the missing entries after a trim (a deletion of old records), and then
 // sends a hole (a range without entries) instead. The hole is accepted only if a copy of the state
 // machine that is durable on this node already covers those entries (LogEvidence); otherwise they
-// would be lost. A segment with a hole is never replayed (Log::first_index), so entries that the
-// durable state does not cover go into another segment. The same rules apply to an entry whose
+// would be lost. A segment with a hole is never replayed (RaftLog::first_index), so entries that
+// the durable state does not cover go into another segment. The same rules apply to an entry whose
 // records were erased (EntryHeader::original).
 //
 // If no replica has the missing entries, the caller fetches a state machine snapshot from another

@@ -20,14 +20,15 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/io/reactor_reads.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/staged_log.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::storage {
 
@@ -209,7 +210,7 @@ Result<void> SegmentedLog::truncate_after(Index last_kept) {
   return {};
 }
 
-Log::SegmentCounts SegmentedLog::count_segments(Index after, Index to) const {
+SegmentCounts SegmentedLog::count_segments(Index after, Index to) const {
   SegmentCounts counts;
   for (const SegmentPtr& segment : std::views::reverse(contents_.segments.all())) {
     const SegmentRecord& record = segment->record();

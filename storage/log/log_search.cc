@@ -24,8 +24,8 @@
 #include "storage/columns/read_only_file.h"
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/log_contents.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/shard_summaries.h"
 

@@ -9,7 +9,7 @@
 // the collector together. Every shard still advances in the order of its offsets.
 //
 // A search never fails. A shard stops before its first missing or unreadable batch. If it has made
-// no progress, the caller falls back to Log::read_shard, which reports the error.
+// no progress, the caller falls back to LogReader::read_shard, which reports the error.
 
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/segment.h"
 
 namespace lignum::columns {

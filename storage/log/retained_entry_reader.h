@@ -19,7 +19,6 @@
 #include "raft/entry.h"
 #include "storage/format/log_position.h"
 #include "storage/format/segment_index.h"
-#include "storage/log/log.h"
 #include "storage/log/segment.h"
 
 namespace lignum::storage {
@@ -49,12 +48,12 @@ struct RetainedSource {
 };
 
 // Returns the entries and holes with Raft indexes in (after, to], in order: about `bytes_max`
-// bytes, but at least one item. Implements Log::read_retained().
+// bytes, but at least one item. Implements TransferableLog::read_retained().
 [[nodiscard]] Result<std::vector<RetainedItem>> read_retained_items(const RetainedSource& source,
                                                                     Index after, Index to,
                                                                     std::size_t bytes_max);
 // `known` lists positions of another replica's log, newest first. Returns the first one that is
-// also a position of this log, or nullopt. Implements Log::find_position().
+// also a position of this log, or nullopt. Implements TransferableLog::find_position().
 [[nodiscard]] Result<std::optional<LogPosition>> find_known_position(
     const RetainedSource& source, const std::vector<LogPosition>& known);
 

@@ -16,7 +16,7 @@
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
 #include "storage/io/huge_page_pool.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/space_ledger.h"

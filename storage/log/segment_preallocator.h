@@ -24,7 +24,8 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/frame_codec.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_remover.h"
@@ -273,7 +274,7 @@ class SpareSegments {
   void on_flush_taken();
   void on_flushed(const Demand& demand);
 
-  // As Log::prepare_error().
+  // As LogSpace::prepare_error().
   [[nodiscard]] const std::optional<Error>& error() const { return error_; }
   // True if a segment had to be made smaller for lack of space, until forget_shortage().
   [[nodiscard]] bool short_of_space() const { return short_of_space_; }

@@ -6,13 +6,13 @@
 #include <map>
 
 #include "raft/base/types.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 
 namespace lignum::storage {
 
 // The figures of one segment, or of all.
 struct SegmentSums {
-  // As in Log::Usage.
+  // As in LogUsage.
   std::uint64_t bytes = 0;
   std::uint64_t live_bytes = 0;
   std::uint64_t wasteful_segments = 0;
@@ -20,9 +20,9 @@ struct SegmentSums {
   std::uint64_t search_index_bytes = 0;
   std::uint64_t memory_bytes = 0;
   SpaceAccounts accounts{};
-  // An upper bound for the disk space of the internal streams (Log::overhead_bytes()).
+  // An upper bound for the disk space of the internal streams (LogAccounting::overhead_bytes()).
   std::uint64_t internal_bytes = 0;
-  // The segments with entries that were dead at the last Log::purge_dead().
+  // The segments with entries that were dead at the last LogCleaning::purge_dead().
   std::uint64_t segments_with_dead = 0;
 
   friend bool operator==(const SegmentSums&, const SegmentSums&) = default;
@@ -39,7 +39,7 @@ struct SegmentTally {
     // Below the latest start offsets, and below those on which the cleaner may act.
     std::uint64_t dead = 0;
     std::uint64_t cleanable = 0;
-    // A lower bound for those that were dead at the last Log::purge_dead().
+    // A lower bound for those that were dead at the last LogCleaning::purge_dead().
     std::uint64_t dead_to_purge = 0;
     // A lower bound for those that are not the copy of a running compaction.
     std::uint64_t permanent = 0;

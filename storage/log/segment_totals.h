@@ -11,7 +11,7 @@
 
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_list.h"
 #include "storage/log/segment_preallocator.h"

@@ -21,8 +21,8 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_remover.h"
 

@@ -26,8 +26,11 @@
 #include "storage/format/segment_index.h"
 #include "storage/io/file.h"
 #include "storage/log/idle_jobs.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_cleaning.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_totals.h"
@@ -115,8 +118,8 @@ SegmentedLog::SegmentedLog(Directory& directory, const SegmentedLogOptions& opti
       cleaner_(files_, contents_, spares_),
       idle_(files_, contents_, cleaner_) {}
 
-Log::Usage SegmentedLog::usage() const {
-  Usage usage = cleaner_.usage();
+LogUsage SegmentedLog::usage() const {
+  LogUsage usage = cleaner_.usage();
   usage.accounts += unsealed_accounts();
   return usage;
 }
@@ -161,7 +164,7 @@ ForecastSteps SegmentedLog::forecast(const EvictableUntil& evictable_until) cons
 // The file is replaced as a whole, so it needs neither appends nor a compaction. Each segment is
 // added, compressed and removed, so its summary is written about 150 times. That is still far less
 // than the manifest costs, which is written whole for each of those changes but one.
-Log::SummaryJob SegmentedLog::take_summary_job() {
+SummaryJob SegmentedLog::take_summary_job() {
   constexpr std::int64_t kSegmentsPerUnsavedChange = 50;
   const auto changes = static_cast<std::int64_t>(cleaner_.totals().file_changes());
   const std::span<const SegmentPtr> sealed = contents_.segments.sealed();

@@ -69,14 +69,21 @@
 #include "storage/log/footer_set.h"
 #include "storage/log/idle_jobs.h"
 #include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/log_cleaner.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_contents.h"
 #include "storage/log/log_evidence.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
+#include "storage/log/read_plan.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segment_writer.h"
 #include "storage/log/space_ledger.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::storage {
 
@@ -113,7 +120,7 @@ class SegmentedLog final : public Log {
   // `directory` must outlive the log. Blocks; call only at startup.
   static Result<Opened> open(Directory& directory, const SegmentedLogOptions& options,
                              const LogEvidence& evidence = {});
-  // Writing. log.h documents all overridden methods.
+  // Writing. The headers that log.h includes document all overridden methods.
   [[nodiscard]] SpaceStatus space(std::size_t bytes) override;
   [[nodiscard]] SpaceStatus housekeeping_space(std::size_t bytes) override;
   void expect(std::size_t bytes, SpaceUse use) override;
@@ -160,7 +167,7 @@ class SegmentedLog final : public Log {
     return contents_.id_at(index);
   }
   [[nodiscard]] std::unique_ptr<ReadPlan> read(Index from, Index to,
-                                               std::size_t bytes_max) override {
+                                               std::size_t bytes_max) const override {
     return contents_.read(from, to, bytes_max);
   }
   [[nodiscard]] std::unique_ptr<ReadPlan> read_shard(ShardKey shard,
@@ -198,18 +205,19 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] std::vector<ShardKey> shards() const override { return contents_.shards(); }
   [[nodiscard]] std::vector<LogPosition> boundaries(std::size_t count_max) const override;
-  [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) override {
+  [[nodiscard]] PositionSearch find_position(std::vector<LogPosition> known) const override {
     return contents_.find_position(std::move(known));
   }
-  [[nodiscard]] RetainedRead read_retained(Index after, Index to, std::size_t bytes_max) override {
+  [[nodiscard]] RetainedRead read_retained(Index after, Index to,
+                                           std::size_t bytes_max) const override {
     return contents_.read_retained(after, to, bytes_max);
   }
   [[nodiscard]] LogChunkRead read_for_snapshot(Index after, Index to, std::size_t bytes_max,
-                                               const ColumnFileRequest& request) override {
+                                               const ColumnFileRequest& request) const override {
     return contents_.read_for_snapshot(after, to, bytes_max, request);
   }
   [[nodiscard]] SegmentCounts count_segments(Index after, Index to) const override;
-  [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) override {
+  [[nodiscard]] ScrubStep scrub(Index after, Index to, std::size_t bytes_max) const override {
     return contents_.scrub(after, to, bytes_max);
   }
 
@@ -252,7 +260,7 @@ class SegmentedLog final : public Log {
   std::optional<Error> retry_removals() override { return cleaner_.retry_removals(); }
   void request_roll() override;
   [[nodiscard]] bool roll_if_stale(WallTime now) override;
-  [[nodiscard]] Usage usage() const override;
+  [[nodiscard]] LogUsage usage() const override;
   [[nodiscard]] ShardBytes shard_bytes_below(ShardKey shard, Offset offset,
                                              FooterSet& footers) const override {
     return cleaner_.shard_bytes_below(shard, offset, footers);

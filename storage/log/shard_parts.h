@@ -11,7 +11,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/shard_summaries.h"
 

@@ -24,7 +24,7 @@ struct ByteEstimate {
   std::uint64_t most = 0;
 };
 
-// True unless a batch begins below the end of the previous one (Log::reuses_offsets()).
+// True unless a batch begins below the end of the previous one (LogReader::reuses_offsets()).
 [[nodiscard]] bool offsets_ascend(std::span<const ShardEntry> batches);
 
 // The batches of one shard in one segment. Borrows from the ShardSummaries that returned it.

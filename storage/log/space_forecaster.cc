@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/segment_totals.h"
 #include "storage/log/shard_summaries.h"
 

@@ -12,7 +12,7 @@
 
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/segment_totals.h"
 #include "storage/log/shard_summaries.h"
 
@@ -27,7 +27,7 @@ namespace lignum::storage {
 class SpaceForecaster {
  public:
   struct Shard {
-    // The batches below either offset are deleted (Log::set_future_starts()).
+    // The batches below either offset are deleted (LogCleaning::set_future_starts()).
     Offset start;
     Offset future_start;
     // The result of EvictableUntil.

@@ -2,8 +2,8 @@
 
 // A staged log: segment files that are written alongside the live ones and later replace the end of
 // the log. Used to receive a snapshot, to repair a log and to restore a backup. The manifest (the
-// log's list of segments) does not list the files until the switch (Log::take_restore), so a
-// restart before then deletes them.
+// log's list of segments) does not list the files until the switch (TransferableLog::take_restore),
+// so a restart before then deletes them.
 //
 //     the log      | kept up to after() | replaced at the switch ...  |
 //     the stage                         | segment | segment | ... -> position()
@@ -12,8 +12,8 @@
 // items, and compresses each segment before the next one begins, so the stage needs about as much
 // disk space as the log that it copies. A whole segment may also arrive as a column file.
 //
-// Created by Log::begin_stage and extended on the log's reactor thread. add(), finish_segment(),
-// finish() and discard() write to disk and may run on any thread, one at a time.
+// Created by TransferableLog::begin_stage and extended on the log's reactor thread. add(),
+// finish_segment(), finish() and discard() write to disk and may run on any thread, one at a time.
 
 #include <atomic>
 #include <cstddef>
@@ -27,7 +27,6 @@
 #include "raft/base/types.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_builder.h"

@@ -6,7 +6,7 @@
 // matching log entries, and *switches* its log to them in one atomic step.
 //
 //   snapshot.part      the file while it is being received. It is not used until the log has been
-//                      switched to the snapshot that it belongs to (Log::take_restore)
+//                      switched to the snapshot that it belongs to (TransferableLog::take_restore)
 //   snapshot-<index>   its name afterwards
 //
 // If the node crashes between the switch and the rename, the file is renamed at the next startup.

@@ -24,8 +24,14 @@
 #include "storage/format/log_position.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
+#include "storage/log/log_space.h"
+#include "storage/log/raft_log.h"
+#include "storage/log/read_plan.h"
 #include "storage/log/staged_log.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::server::testing {
 
@@ -44,7 +50,7 @@ class MemoryLog final : public storage::Log {
   storage::SpaceStatus free_space_now = storage::SpaceStatus::kReady;
   storage::SpaceStatus housekeeping_now = storage::SpaceStatus::kReady;
   // The result of usage().
-  Usage reported_usage{};
+  storage::LogUsage reported_usage{};
   // An entry that shard reads skip, as if an index had lost it.
   std::optional<Index> lost;
   // If false, read_cached() finds nothing.
@@ -105,7 +111,7 @@ class MemoryLog final : public storage::Log {
     return entries_[index.value() - 1].header.id();
   }
   [[nodiscard]] std::unique_ptr<storage::ReadPlan> read(Index from, Index to,
-                                                        std::size_t /*bytes_max*/) override {
+                                                        std::size_t /*bytes_max*/) const override {
     auto plan = std::make_unique<Plan>();
     for (Index i = from; i <= to; i = i.next()) plan->entries.push_back(entries_[i.value() - 1]);
     return plan;
@@ -180,20 +186,20 @@ class MemoryLog final : public storage::Log {
     return {};
   }
   [[nodiscard]] storage::PositionSearch find_position(
-      std::vector<storage::LogPosition> /*known*/) override {
+      std::vector<storage::LogPosition> /*known*/) const override {
     return nullptr;
   }
   [[nodiscard]] storage::LogChunkRead read_for_snapshot(
       Index /*after*/, Index /*to*/, std::size_t /*bytes_max*/,
-      const storage::ColumnFileRequest& /*request*/) override {
+      const storage::ColumnFileRequest& /*request*/) const override {
     return []() -> Result<storage::LogChunk> { return fail(Errc::kUnsupported, "no snapshots"); };
   }
   [[nodiscard]] storage::RetainedRead read_retained(Index /*after*/, Index /*to*/,
-                                                    std::size_t /*bytes_max*/) override {
+                                                    std::size_t /*bytes_max*/) const override {
     return nullptr;
   }
   [[nodiscard]] storage::ScrubStep scrub(Index /*after*/, Index /*to*/,
-                                         std::size_t /*bytes_max*/) override {
+                                         std::size_t /*bytes_max*/) const override {
     return nullptr;
   }
   [[nodiscard]] std::unique_ptr<storage::StagedLog> begin_stage(
@@ -210,7 +216,7 @@ class MemoryLog final : public storage::Log {
     return nullptr;
   }
   void complete_clean(std::unique_ptr<storage::FlushJob> /*job*/, bool /*ok*/) override {}
-  [[nodiscard]] Usage usage() const override { return reported_usage; }
+  [[nodiscard]] storage::LogUsage usage() const override { return reported_usage; }
   [[nodiscard]] std::vector<ShardKey> shards() const override {
     std::vector<ShardKey> found;
     for (const Entry& entry : entries_) {

@@ -41,7 +41,6 @@
 #include "storage/format/record_batch_builder.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/node/state_store.h"
 #include "tests/server/manual_env.h"
 

@@ -26,7 +26,10 @@
 #include "storage/format/record_batch.h"
 #include "storage/io/file.h"
 #include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 #include "storage/log/log_evidence.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
 #include "storage/log/segmented_log.h"
 
 namespace lignum::storage {

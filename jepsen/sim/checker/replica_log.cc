@@ -35,7 +35,7 @@
 #include "storage/format/record_batch_reader.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/hard_state_file.h"
@@ -132,7 +132,7 @@ Result<std::optional<server::Shard>> restored_state(SimDisk& disk, GroupId group
   return shard;
 }
 
-Result<std::vector<Entry>> read_entries(storage::Log& log, ShardKey key, OffsetRange range) {
+Result<std::vector<Entry>> read_entries(storage::LogReader& log, ShardKey key, OffsetRange range) {
   std::vector<Entry> all;
   while (range.from < range.to) {
     TRY_ASSIGN(entries, log.read_shard(key, {.from = range.from, .below = range.to})->run());

@@ -122,7 +122,7 @@ void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica
   // Most events change none of this.
   if (same_process(node, replica, seen) && seen.term == core.term() &&
       seen.commit == core.commit() && seen.applied == applied && seen.last == core.last() &&
-      seen.role == core.role() && seen.written == replica.log().last() &&
+      seen.role == core.role() && seen.written == replica.raft_log().last() &&
       seen.durable == core.durable()) {
     return;
   }
@@ -146,7 +146,7 @@ void SafetyChecks::observe_replica(SimNode& node, const server::Replica& replica
           .last = core.last(),
           .role = core.role(),
           .snapshots = replica.snapshots_sent(),
-          .written = replica.log().last(),
+          .written = replica.raft_log().last(),
           .durable = core.durable(),
           .joint = core.membership().joint(),
           .peers = std::move(seen.peers),
@@ -197,9 +197,9 @@ void SafetyChecks::observe_state(SimNode& node, const server::Replica& replica, 
   observe_acked(node, replica, seen);
   const Index durable = core.durable();
   // Also empty if the segment's index is temporarily unreadable.
-  const auto there = replica.log().id_at(durable);
-  if (durable > core.base().index &&
-      (durable > replica.log().last().index || (there && there->term != core.term_at(durable)))) {
+  const auto there = replica.raft_log().id_at(durable);
+  if (durable > core.base().index && (durable > replica.raft_log().last().index ||
+                                      (there && there->term != core.term_at(durable)))) {
     violation(
         node, group,
         fmt::format("reports entry {} as durable, but its log does not hold it", durable.value()));
@@ -351,11 +351,11 @@ bool SafetyChecks::probe_is_due(std::uint64_t probes) {
 }
 
 void SafetyChecks::observe_log(SimNode& node, const server::Replica& replica, const Seen& seen) {
-  const LogId last = replica.log().last();
+  const LogId last = replica.raft_log().last();
   if (last == seen.written || last.index == Index()) return;
   auto& chains = groups_[replica.group()].chains;
-  const auto [known, first] = chains.try_emplace(last, replica.log().position().chain);
-  if (!first && known->second != replica.log().position().chain) {
+  const auto [known, first] = chains.try_emplace(last, replica.raft_log().position().chain);
+  if (!first && known->second != replica.raft_log().position().chain) {
     violation(node, replica.group(),
               fmt::format("its log up to {} differs from that of another replica", show(last)));
   }

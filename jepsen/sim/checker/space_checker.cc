@@ -22,7 +22,7 @@
 #include "server/group/disk_limit.h"
 #include "server/group/host/hosted_group.h"
 #include "server/replica/replica.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/log/manifest.h"
 #include "storage/log/summary_file.h"
 
@@ -174,7 +174,7 @@ std::uint64_t SpaceChecker::excess_bytes(SimNode& node) {
   // segments and staged files are never a cause.
   std::uint64_t excluded = node.host()->disk_limit().ledger()->reserved_bytes();
   for (const server::Replica* replica : node.host()->replicas())
-    excluded += replica->log().compressible_bytes(replica->applied().index);
+    excluded += replica->log_accounting().compressible_bytes(replica->applied().index);
   const std::uint64_t kept_free =
       SimNode::kReserveBytes + plan.segments.free_bytes_min + 2 * plan.segments.segment_bytes_max;
   const bool full = node.disk().free_bytes() < kept_free;
@@ -308,8 +308,8 @@ void SpaceChecker::check_pacing(SimNode& node) {
   std::uint64_t backlog = 0;
   for (const server::Replica* replica : node.host()->replicas()) {
     if (replica->group() == kMetaGroup || replica->halted()) continue;
-    used += replica->log().disk_bytes();
-    backlog += replica->log().compressible_bytes(replica->applied().index);
+    used += replica->log_accounting().disk_bytes();
+    backlog += replica->log_accounting().compressible_bytes(replica->applied().index);
   }
   Node& seen = nodes_[node.number()];
   const std::uint64_t allowance = plan.disk_limit / 8;
@@ -382,7 +382,7 @@ std::string SpaceChecker::audit(SimNode& node) {
   std::uint64_t waiting = 0;
   for (const server::Replica* replica : node.host()->replicas()) {
     if (replica->group() == kMetaGroup) continue;
-    const storage::Log::Usage usage = replica->log().usage();
+    const storage::LogUsage usage = replica->log_accounting().usage();
     accounts += usage.accounts;
     waiting += usage.waiting_segments;
   }

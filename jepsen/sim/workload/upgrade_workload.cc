@@ -30,7 +30,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::jepsen {

@@ -17,8 +17,9 @@
 #include "storage/format/compacted_chunk.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
+#include "storage/log/read_plan.h"
 
 namespace lignum::server {
 
@@ -77,7 +78,7 @@ void bisect_time(const std::shared_ptr<TimeBisection>& search) {
 
 }  // namespace
 
-CompactedRead::CompactedRead(storage::Log& log, ShardKey shard, const ShardBounds& bounds,
+CompactedRead::CompactedRead(storage::LogReader& log, ShardKey shard, const ShardBounds& bounds,
                              const storage::ShardReadOptions& options)
     : shard_(shard), options_(options) {
   CHECK(bounds.compacted && options.from >= bounds.start && options.from < bounds.compacted->below);
@@ -140,7 +141,7 @@ CompactedRead::Batches CompactedRead::read() {
   return found;
 }
 
-storage::SearchPlan CompactedRead::search(storage::Log& log, storage::SearchedShard shard,
+storage::SearchPlan CompactedRead::search(storage::LogReader& log, storage::SearchedShard shard,
                                           const ShardBounds& bounds,
                                           const storage::SearchOptions& options) {
   // Compaction has removed the erased records.

@@ -14,8 +14,9 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/requests.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
+#include "storage/log/read_plan.h"
 
 namespace lignum::server {
 
@@ -23,7 +24,7 @@ namespace lignum::server {
 class CompactedRead {
  public:
   // `options` has offsets of the shard, and `options.from` lies in `bounds.compacted`.
-  CompactedRead(storage::Log& log, ShardKey shard, const ShardBounds& bounds,
+  CompactedRead(storage::LogReader& log, ShardKey shard, const ShardBounds& bounds,
                 const storage::ShardReadOptions& options);
 
   struct Batches {
@@ -39,8 +40,10 @@ class CompactedRead {
   // Returns about `options.bytes_max` bytes, and at most kSearchBatchesMax batches.
   [[nodiscard]] Batches read();
 
-  // Like Log::search_shards(). A compacted log has no search index, so every batch is examined.
-  [[nodiscard]] static storage::SearchPlan search(storage::Log& log, storage::SearchedShard shard,
+  // Like LogReader::search_shards(). A compacted log has no search index, so every batch is
+  // examined.
+  [[nodiscard]] static storage::SearchPlan search(storage::LogReader& log,
+                                                  storage::SearchedShard shard,
                                                   const ShardBounds& bounds,
                                                   const storage::SearchOptions& options);
 

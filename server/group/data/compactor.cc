@@ -34,6 +34,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/log/footer_set.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 
@@ -315,7 +316,7 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
     return below;
   }
 
-  const storage::Log& log = deps_.replica.log();
+  const storage::LogReader& log = deps_.replica.log();
   const std::uint64_t dirty = log.estimate_bytes_below(key, below);
   const Shard* const compacted = deps_.state.find(net::compacted_log_of(key));
   const std::uint64_t clean =

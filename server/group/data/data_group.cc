@@ -55,7 +55,7 @@
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 
@@ -791,7 +791,8 @@ void DataGroup::on_applied(const Entry& entry) {
     // Until its first batch, the log takes a reopened shard for dropped.
     const Shard* const shard = state_->find(entry.header.shard);
     if (shard != nullptr && shard->start == entry.header.base_offset)
-      replica_.log().set_shard_start(entry.header.shard, shard->start, replica_.applied().index);
+      replica_.log_cleaning().set_shard_start(entry.header.shard, shard->start,
+                                              replica_.applied().index);
   }
   std::optional<ShardKey> changed;
   if (has_new_records) changed = entry.header.shard;
@@ -918,7 +919,7 @@ bool DataGroup::disk_full() const {
   if (const auto left = replica_.space_left(); left && replica_.other_leader())
     return *left < kBatchBytesMax;
   // The log keeps retrying, so it may have found space since the last append.
-  const auto& error = replica_.log().prepare_error();
+  const auto& error = replica_.log_space().prepare_error();
   return disk_full_ && error && error->code() == Errc::kNoSpace;
 }
 
@@ -957,11 +958,11 @@ void DataGroup::forget_sizes() {
 }
 
 void DataGroup::forget_below_starts() {
-  const storage::Log& log = replica_.log();
-  if (replica_.applied().index < std::min(last_at_startup_, log.last().index)) return;
+  const Index last = replica_.raft_log().last().index;
+  if (replica_.applied().index < std::min(last_at_startup_, last)) return;
   starts_pending_ = false;
   const WallTime unapplied = replica_.closed_time() + Duration(1);
-  for (const ShardKey key : log.shards()) {
+  for (const ShardKey key : replica_.log().shards()) {
     // An unknown shard with unapplied batches was not dropped, but has yet to be opened.
     storage::FooterSet none;
     if (state_->find(key) != nullptr || !reader_.history().find_time(key, unapplied, none))
@@ -974,7 +975,7 @@ void DataGroup::forget_below_start(ShardKey key) {
   const Shard* shard = state_->find(key);
   if (shard == nullptr) sizes_.forget(key);
   if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
-  replica_.log().set_shard_start(key, first_needed(shard), replica_.applied().index);
+  replica_.log_cleaning().set_shard_start(key, first_needed(shard), replica_.applied().index);
   if (shard != nullptr && shard->local_from() == Offset(0)) return;
   maintenance_.on_deleted();
 }

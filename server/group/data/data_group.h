@@ -341,7 +341,7 @@ class DataGroup final : public Group {
   bool disk_full_ = false;
   // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
-  const Index last_at_startup_ = replica_.log().last().index;
+  const Index last_at_startup_ = replica_.raft_log().last().index;
   FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };

@@ -34,7 +34,7 @@
 #include "server/state/shard/tier_table.h"
 #include "storage/format/feature_level.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "storage/text/cluster_settings.h"
 
 namespace lignum::server {
@@ -95,7 +95,7 @@ std::optional<MonotonicTime> Evictor::on_timer(const Now& now, bool starts_known
 bool Evictor::report_usage(const DiskLimit::Usage& usage, MonotonicTime now) {
   const storage::DiskLimitPolicy policy = deps_.limit.report_usage(
       deps_.replica.group(), usage, deps_.router.hosted_groups()->size(), now);
-  deps_.replica.log().set_disk_limit_policy(policy);
+  deps_.replica.log_accounting().set_disk_limit_policy(policy);
   return policy.above_limit;
 }
 
@@ -104,12 +104,12 @@ void Evictor::watch_limit(const Now& now, bool starts_known) {
   // This is also tracked below the limit, because the node may exceed it during an election.
   if (replica.core().leader() || leader_seen_at_ == MonotonicTime())
     leader_seen_at_ = now.monotonic;
-  const auto& error = replica.log().prepare_error();
+  const auto& error = replica.log_space().prepare_error();
   const DiskLimit::Usage usage{
-      .bytes = replica.log().disk_bytes(),
+      .bytes = replica.log_accounting().disk_bytes(),
       .overhead_bytes =
-          replica.log().overhead_bytes(internal_streams_of(deps_.router.table().get())),
-      .compressible_bytes = replica.log().compressible_bytes(replica.applied().index),
+          replica.log_accounting().overhead_bytes(internal_streams_of(deps_.router.table().get())),
+      .compressible_bytes = replica.log_accounting().compressible_bytes(replica.applied().index),
       .disk_full = error && error->code() == Errc::kNoSpace,
       .job_error = std::string(deps_.maintenance.last_error(now.monotonic))};
   const bool above_limit = report_usage(usage, now.monotonic);
@@ -183,13 +183,14 @@ void Evictor::begin_forecast(const Now& now, bool lags, Means means) {
   if (table == nullptr) return;
   deps_.limit.set_accepted(accepted_limit(deps_.router));
   const bool offloads = means.offloading_works && means.remedy != Remedy::kDeletedStreams;
-  forecast_steps_ = deps_.replica.log().forecast([&](ShardKey key) -> std::optional<WallTime> {
-    if (uses_tier(*table, key))
-      return offloads ? offloadable_until(*table, key, lags) : WallTime::min();
-    const Remedy needed =
-        table->is_deleted(key.stream) ? Remedy::kDeletedStreams : Remedy::kEviction;
-    return means.remedy < needed ? std::nullopt : evictable_until(*table, key.stream, now);
-  });
+  forecast_steps_ =
+      deps_.replica.log_accounting().forecast([&](ShardKey key) -> std::optional<WallTime> {
+        if (uses_tier(*table, key))
+          return offloads ? offloadable_until(*table, key, lags) : WallTime::min();
+        const Remedy needed =
+            table->is_deleted(key.stream) ? Remedy::kDeletedStreams : Remedy::kEviction;
+        return means.remedy < needed ? std::nullopt : evictable_until(*table, key.stream, now);
+      });
   next_means_ = means;
   if (deps_.router.metadata().feature_level() >= kEvictionEpochLevel)
     next_forecast_epoch_ = table->epoch();

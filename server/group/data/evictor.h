@@ -29,7 +29,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 
 namespace lignum::server {
 

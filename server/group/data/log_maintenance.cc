@@ -25,7 +25,9 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/io/background_io.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_cleaning.h"
+#include "storage/log/log_space.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -41,14 +43,14 @@ void LogMaintenance::on_command(ShardKey key) {
     return;
   }
   if (shard->compaction) {
-    deps_.replica.log().set_compacted(key);
-    deps_.replica.log().set_compacted(net::compacted_log_of(key));
+    deps_.replica.log_cleaning().set_compacted(key);
+    deps_.replica.log_cleaning().set_compacted(net::compacted_log_of(key));
     const auto& copy = shard->compaction->next;
-    deps_.replica.log().set_temporary(net::compacted_log_of(key),
-                                      copy ? std::optional(copy->stored_at) : std::nullopt);
+    deps_.replica.log_cleaning().set_temporary(
+        net::compacted_log_of(key), copy ? std::optional(copy->stored_at) : std::nullopt);
   }
   if (shard->erased.empty()) return;
-  deps_.replica.log().set_erased(key, shard->erased);
+  deps_.replica.log_cleaning().set_erased(key, shard->erased);
   if (std::exchange(erased_[key], shard->erased) != shard->erased) {
     unaudited_.insert(net::shard_of(key));
   }
@@ -84,7 +86,7 @@ void LogMaintenance::on_tick(const Now& now) {
   deps_.replica.seal_stale_segment(now.wall);
   if (deletions_due_ && *deletions_due_ <= now.monotonic) {
     deletions_due_.reset();
-    deps_.replica.log().purge_dead();
+    deps_.replica.log_cleaning().purge_dead();
     begin_purge();
   }
   if (purging_) continue_purge(now.monotonic);
@@ -107,9 +109,9 @@ void LogMaintenance::run_next() {
   applied_bytes_ = 0;
   if (!active()) return;
   Replica& replica = deps_.replica;
-  if (replica.log().has_rewrite_to_install()) replica.clean();
+  if (replica.log_cleaning().has_rewrite_to_install()) replica.clean();
   if (job_ != nullptr) return;
-  job_ = replica.log().take_idle(replica.applied().index, deps_.env.now().monotonic);
+  job_ = replica.log_cleaning().take_idle(replica.applied().index, deps_.env.now().monotonic);
   if (job_ == nullptr) return;
   deps_.env.run(
       Pool::kIdle,
@@ -143,7 +145,7 @@ void LogMaintenance::publish() {
 void LogMaintenance::complete(const Result<void>& outcome) {
   const MonotonicTime now = deps_.env.now().monotonic;
   const auto reported =
-      deps_.replica.log().complete_idle(*std::exchange(job_, nullptr), outcome, now);
+      deps_.replica.log_cleaning().complete_idle(*std::exchange(job_, nullptr), outcome, now);
   if (!reported && now >= next_report_) {
     next_report_ = now + kReportInterval;
     last_error_ = reported.error().message();
@@ -156,11 +158,11 @@ void LogMaintenance::complete(const Result<void>& outcome) {
 }
 
 void LogMaintenance::watch_backlog(MonotonicTime now) {
-  // Log::usage() visits every batch of the active segment.
+  // LogAccounting::usage() visits every batch of the active segment.
   constexpr Duration kCheckInterval = 10 * kSecond;
   if (now < next_backlog_check_) return;
   next_backlog_check_ = now + kCheckInterval;
-  const storage::Log::Usage usage = deps_.replica.log().usage();
+  const storage::LogUsage usage = deps_.replica.log_accounting().usage();
   // After an upgrade, all segments may wait for a new search index, although none of them is plain.
   const bool is_long = usage.waiting_segments > kBehindSegments && usage.accounts.backlog > 0;
   backlog_since_ = is_long ? std::optional(backlog_since_.value_or(now)) : std::nullopt;
@@ -175,7 +177,7 @@ std::string_view LogMaintenance::last_error(MonotonicTime now) const {
 void LogMaintenance::save_summaries(MonotonicTime now) {
   if (now < next_summary_file_ || deps_.router.metadata().feature_level() < kRestartCachesLevel)
     return;
-  auto job = deps_.replica.log().take_summary_job();
+  auto job = deps_.replica.log_cleaning().take_summary_job();
   if (!job) return;
   next_summary_file_ = MonotonicTime::max();
   // A failure only makes the next start slower, and other work reports a full or failing disk.
@@ -189,7 +191,7 @@ void LogMaintenance::save_summaries(MonotonicTime now) {
 // ---------------------------------------------------------------- what the cleaner waits for
 
 void LogMaintenance::continue_purge(MonotonicTime now) {
-  const storage::Log::PurgeBacklog backlog = deps_.replica.log().purge_backlog();
+  const storage::PurgeBacklog backlog = deps_.replica.log_cleaning().purge_backlog();
   purging_ = backlog.segments > 0;
   if (backlog.in_active) deps_.replica.seal_segment();
   hurry(backlog.snapshot_file, now);
@@ -239,7 +241,7 @@ void LogMaintenance::hurry(Index snapshot_file, MonotonicTime now) {
 void LogMaintenance::reclaim_space(MonotonicTime now) {
   const Replica& replica = deps_.replica;
   if (last_trim_ == Index() || now < next_snapshot_file_ || replica.checkpoints().busy()) return;
-  const storage::Log::Usage usage = replica.log().usage();
+  const storage::LogUsage usage = replica.log_accounting().usage();
   if (usage.segments < 2) {
     last_trim_ = Index();
   } else if (replica.checkpoints().durable_snapshot_file() >= last_trim_) {
@@ -249,7 +251,8 @@ void LogMaintenance::reclaim_space(MonotonicTime now) {
   } else if (replica.admitting() || !replica.snapshot_file_current() ||
              usage.wasteful_segments > 0) {
     // A full disk refuses appends until the space of the trim is free.
-    if (replica.log().prepare_error() || now >= replica.checkpoints().snapshot_file_pause_end())
+    if (replica.log_space().prepare_error() ||
+        now >= replica.checkpoints().snapshot_file_pause_end())
       hurry(last_trim_, now);
   } else {
     // A follower with nothing to free waits for the next entry instead of asking for one.

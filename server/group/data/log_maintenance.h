@@ -25,7 +25,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_cleaning.h"
 
 namespace lignum::server {
 
@@ -75,7 +75,7 @@ class LogMaintenance {
   void on_command(ShardKey key);
   // Call after every applied entry, with its size.
   void on_applied(std::size_t bytes);
-  // Call after Log::set_shard_start().
+  // Call after LogCleaning::set_shard_start().
   void on_deleted();
   // Call once the log knows the start offsets of all shards.
   void on_starts_known();

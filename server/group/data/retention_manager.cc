@@ -34,7 +34,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -361,7 +361,7 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
     return shard.start;
   }
   const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
-  const storage::Log& log = replica_.log();
+  const storage::LogReader& log = replica_.log();
   // The limit applies to the whole stream, so the metadata leader chooses the cut. The shard is
   // measured as if it were already trimmed there, or the same excess would be deleted twice.
   const WallTime cut = sizes_.cut(key, limit);

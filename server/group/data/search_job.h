@@ -12,7 +12,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/group/data/tier_reader.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 

@@ -16,12 +16,12 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 
 bool ShardHistory::is_ambiguous(ShardKey key) const {
-  const storage::Log& log = log_();
+  const storage::LogReader& log = log_();
   return log.reuses_offsets(key) || log.reuses_offsets(net::compacted_log_of(key));
 }
 

@@ -16,7 +16,7 @@
 #include "server/group/requests.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 
@@ -27,16 +27,17 @@ namespace lignum::server {
 // complete.
 class ShardHistory {
  public:
-  ShardHistory(std::function<const storage::Log&()> log, const Env& env, const ShardState& state,
-               TierReader& tier)
+  ShardHistory(std::function<const storage::LogReader&()> log, const Env& env,
+               const ShardState& state, TierReader& tier)
       : log_(std::move(log)), env_(env), state_(state), tier_(tier) {}
 
-  // As Log::find_time(). Among offloaded records the result may be too low, but never too high. If
-  // the call is repeated, it catches up within 1% of the age of `time`, or an hour if that is less.
+  // As LogReader::find_time(). Among offloaded records the result may be too low, but never too
+  // high. If the call is repeated, it catches up within 1% of the age of `time`, or an hour if that
+  // is less.
   [[nodiscard]] std::optional<Offset> find_time(ShardKey key, WallTime time,
                                                 storage::FooterSet& footers);
-  // As Log::append_time_at(). Of the offloaded records, it knows the last one of each sublist and
-  // of the shard, and usually those on both sides of find_time()'s result.
+  // As LogReader::append_time_at(). Of the offloaded records, it knows the last one of each sublist
+  // and of the shard, and usually those on both sides of find_time()'s result.
   [[nodiscard]] std::optional<WallTime> append_time_at(ShardKey key, Offset offset,
                                                        storage::FooterSet& footers) const;
 
@@ -71,7 +72,7 @@ class ShardHistory {
   // Repeats the lookup for `time` if its result could differ, and the last one is old enough.
   void refresh(ShardKey key, const Shard& shard, WallTime time);
 
-  const std::function<const storage::Log&()> log_;
+  const std::function<const storage::LogReader&()> log_;
   const Env& env_;
   const ShardState& state_;
   TierReader& tier_;

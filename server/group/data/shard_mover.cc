@@ -33,7 +33,7 @@
 #include "server/state/meta/stream_growth.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 

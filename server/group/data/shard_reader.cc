@@ -38,8 +38,10 @@
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
 #include "storage/log/log_contents.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
+#include "storage/log/read_plan.h"
 
 namespace lignum::server {
 
@@ -185,7 +187,7 @@ ShardBounds bounds_of(const Shard& shard) {
   return bounds;
 }
 
-std::vector<SearchSplit> search_splits(const storage::Log& log, ShardKey shard,
+std::vector<SearchSplit> search_splits(const storage::LogReader& log, ShardKey shard,
                                        const OffsetRange& range) {
   // A smaller range would not repay its request.
   constexpr std::uint64_t kRangeBytesMin = std::uint64_t{4} << 20;
@@ -214,7 +216,8 @@ ShardReader::ShardReader(Replica& replica, Env& env, const ShardState& state, co
              .table = state.tier(),
              .cache = [&resources] { return resources.tier_cache.get(); },
              .wake_by = std::bind_front(&Replica::wake_by, &replica)}),
-      history_([&replica]() -> const storage::Log& { return replica.log(); }, env, state, tier_) {}
+      history_([&replica]() -> const storage::LogReader& { return replica.log(); }, env, state,
+               tier_) {}
 
 void ShardReader::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   const MonotonicTime now = env_.now().monotonic;

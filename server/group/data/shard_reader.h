@@ -37,7 +37,8 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/read_plan.h"
 
 namespace lignum::server {
 
@@ -46,7 +47,7 @@ namespace lignum::server {
 
 // Divides the offsets `range` of a shard for concurrent searches. Splits only between
 // segments, so that no two searches examine the same search index.
-[[nodiscard]] std::vector<SearchSplit> search_splits(const storage::Log& log, ShardKey shard,
+[[nodiscard]] std::vector<SearchSplit> search_splits(const storage::LogReader& log, ShardKey shard,
                                                      const OffsetRange& range);
 
 // A reader that merges shards by time can ask to wait until the closed time reaches a given value

@@ -18,7 +18,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/segment_index.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/log_search.h"
 
 namespace lignum::server {

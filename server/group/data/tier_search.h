@@ -21,7 +21,7 @@
 #include "server/group/tier_cache.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 
 namespace lignum::server {
 

@@ -89,7 +89,7 @@ void FitnessMonitor::examine(HostedGroup& group) {
     found = {.fault = net::Unfit::kHalted, .restoring = true};
   } else {
     Replica& replica = group.group()->replica();
-    if (replica.log().prepare_error() || replica.checkpoint_stall())
+    if (replica.log_space().prepare_error() || replica.checkpoint_stall())
       found.fault = net::Unfit::kDiskError;
     if (replica.space_left() || replica.snapshot_lacks_space()) found.fault = net::Unfit::kDiskFull;
     if (replica.core().role() == raft::Role::kLeader) found.leads = replica.core().term();

@@ -23,10 +23,10 @@
 #include "server/state/meta/meta_state.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
 #include "storage/log/segment_preallocator.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/snapshot_file.h"
@@ -194,7 +194,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
   TRY_ASSIGN(found, shared_.host.open_log(*log_directory_, log_request(std::move(evidence))));
   for (const std::string& each : found.warnings) warning(Severity::kWarn, each);
   opened.log = std::move(found.log);
-  const storage::Log& log = *opened.log;
+  const storage::RaftLog& log = *opened.log;
   // A crash can interrupt the installation of a snapshot between switching the log and renaming the
   // staged snapshot file. The log shows whether that file belongs to it, so this runs after the log
   // is open and before a state is chosen. An unreadable entry must not pass for an absent one, or
@@ -215,7 +215,7 @@ Result<void> GroupFiles::read(OpenedGroup& opened) {
 
 Result<void> GroupFiles::restore(const std::optional<raft::HardState>& hard_state,
                                  OpenedGroup& opened) {
-  const storage::Log& log = *opened.log;
+  const storage::RaftLog& log = *opened.log;
   if (group_ == kMetaGroup) {
     opened.meta = std::make_unique<MetaState>();
   } else {

@@ -283,7 +283,7 @@ void HostedGroup::release(Task done) {
     env_->on_wake([] {});
     if (open && group() != nullptr) {
       data()->forget_sizes();
-      group()->replica().log().stop_preparing();
+      group()->replica().log_space().stop_preparing();
       group()->replica().retire();
     }
     done();
@@ -324,12 +324,12 @@ void HostedGroup::retire_corrupt() {
   repairing_ = true;
   Replica& replica = group()->replica();
   // The replica does not acknowledge anything that is flushed after this point.
-  flushed_ = replica.log().durable();
+  flushed_ = replica.raft_log().durable();
   // stop() replies to all waiters and awaits running jobs, so the log is unused afterwards.
   group()->stop([this, &replica] {
-    replica.log().stop_preparing();
+    replica.log_space().stop_preparing();
     // A flush that was in progress may have truncated the log.
-    flushed_ = std::min(flushed_, replica.log().durable());
+    flushed_ = std::min(flushed_, replica.raft_log().durable());
     if (finish_if_stopping()) return;
     repaired_ = false;
     repair({.after_ticks = pause_after_halt()});

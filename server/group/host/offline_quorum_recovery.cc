@@ -38,6 +38,9 @@
 #include "storage/format/checksums.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/log.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
+#include "storage/log/raft_log.h"
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
@@ -91,7 +94,7 @@ Result<void> replay_log(DataGroup& group, ShardState& state) {
     if (copied) copied = state.restore(key, value);
   });
   TRY(copied);
-  storage::Log& log = group.replica().log();
+  const storage::RaftLog& log = group.replica().raft_log();
   for (Index applied = group.replica().applied().index; applied < log.last().index;) {
     TRY_ASSIGN(entries, log.read(applied.next(), log.last().index, kReadBytes)->run());
     if (entries.empty()) return fail(Errc::kCorrupt, "entries after the checkpoint are missing");
@@ -102,7 +105,8 @@ Result<void> replay_log(DataGroup& group, ShardState& state) {
 }
 
 // Returns the parts of `range` for which `log` has no batch of `shard`.
-Result<std::vector<OffsetRange>> holes_in(storage::Log& log, ShardKey shard, OffsetRange range) {
+Result<std::vector<OffsetRange>> holes_in(storage::LogReader& log, ShardKey shard,
+                                          OffsetRange range) {
   std::vector<OffsetRange> holes;
   while (range.from < range.to) {
     // No batch matches an empty mask, so this reads only footers, up to the next hole.
@@ -119,7 +123,8 @@ Result<std::vector<OffsetRange>> holes_in(storage::Log& log, ShardKey shard, Off
 }
 
 // The same for all records of `shard`, including those in its compacted log.
-Result<std::vector<OffsetRange>> holes_of(storage::Log& log, ShardKey key, const Shard& shard) {
+Result<std::vector<OffsetRange>> holes_of(storage::LogReader& log, ShardKey key,
+                                          const Shard& shard) {
   std::vector<OffsetRange> holes;
   if (shard.compaction) {
     const CompactedRange& copy = shard.compaction->current;
@@ -238,7 +243,7 @@ Result<bool> OfflineQuorumRecovery::recover(const GroupSurvivor& reported,
       break;
   }
   if (now.self == plan.seed) {
-    TRY(append(replica->log(), raft::recovery_entry(plan, now.group)));
+    TRY(append(replica->offline_log(), raft::recovery_entry(plan, now.group)));
   }
   TRY(host_->store_hard_state(reported.group, raft::recovered_hard_state(plan, now)));
   return true;

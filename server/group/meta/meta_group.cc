@@ -53,7 +53,7 @@
 #include "server/state/meta/user_table.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 
 namespace lignum::server {
 

@@ -13,7 +13,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::server {
 

@@ -13,7 +13,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 
 namespace lignum::server {
 
@@ -46,7 +46,7 @@ class LogScrubber {
 
   struct Deps {
     Env& env;
-    storage::Log& log;
+    const storage::TransferableLog& log;
     // Holds the file with the position. Must outlive the jobs on the pools.
     storage::Directory& directory;
     ScrubRate pace;

@@ -15,7 +15,6 @@
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "storage/format/log_position.h"
-#include "storage/log/log.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 

@@ -16,7 +16,7 @@
 #include "server/base/env.h"
 #include "server/base/waiters.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {
@@ -51,7 +51,7 @@ class RepairSource {
     // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
-    storage::Log& log;
+    const storage::TransferableLog& log;
     storage::Directory& snapshot_files;
     const raft::Core& core;
     // Returns the last applied entry. The core's commit index would not do: it can cover entries

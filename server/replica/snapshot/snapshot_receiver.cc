@@ -27,8 +27,8 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/staged_log.h"
+#include "storage/log/transferable_log.h"
 #include "storage/node/snapshot_file.h"
 #include "storage/node/snapshot_file_transfer.h"
 
@@ -54,7 +54,7 @@ Index end_of(const storage::RetainedItem& item) {
 
 // Returns the positions after which a snapshot up to `last` could continue, the best first. `stage`
 // may be null.
-std::vector<storage::LogPosition> known_positions(const storage::Log& log,
+std::vector<storage::LogPosition> known_positions(const storage::TransferableLog& log,
                                                   const storage::StagedLog* stage, Index last) {
   std::vector<storage::LogPosition> known;
   if (stage != nullptr) known.push_back(stage->position());
@@ -263,7 +263,7 @@ bool SnapshotReceiver::retries(const Error& error) {
   // Version 1.0 would take the freed records for corruption, so this waits for the finalization.
   const bool can_make_room = room_ == Room::kEnough &&
                              deps_.feature_level() >= kColumnSnapshotsLevel &&
-                             !deps_.log.shards().empty();
+                             !deps_.reader.shards().empty();
   // The snapshot file that make_room() needs may fit once the staged log is gone.
   const bool stage_in_the_way = room_ == Room::kNeeded && stage.position() != stage.after();
   if (stage.broken() || staged_->snapshot_file || stage_in_the_way) {

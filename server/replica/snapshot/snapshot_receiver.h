@@ -27,8 +27,9 @@
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/staged_log.h"
+#include "storage/log/transferable_log.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {
@@ -47,9 +48,9 @@ using StatePairs = std::vector<std::pair<std::string, std::string>>;
 // leader chooses the point after which it sends entries. Lost chunks are requested again; duplicate
 // and late ones are ignored. Staged entries carry the group's hash chain, so the snapshot of
 // another leader can continue after them. Staged files have no effect until the replica switches to
-// them (Log::take_restore). When the snapshot is complete, Deps::ready passes it to the replica's
-// Raft algorithm (raft::Core), which decides whether to install it. To install it, the replica
-// calls these in order:
+// them (TransferableLog::take_restore). When the snapshot is complete, Deps::ready passes it to the
+// replica's Raft algorithm (raft::Core), which decides whether to install it. To install it, the
+// replica calls these in order:
 //
 //     accept() ── restore_work(), whose result the LogWriter runs ── finish()
 //
@@ -75,7 +76,8 @@ class SnapshotReceiver {
     // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
-    storage::Log& log;
+    storage::TransferableLog& log;
+    const storage::LogReader& reader;
     // Provides the directory of the group's snapshot files.
     const Checkpoints& checkpoints;
     // Called on the reactor when the whole snapshot has been received and verified. During this

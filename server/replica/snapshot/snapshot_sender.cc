@@ -28,7 +28,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {

@@ -27,7 +27,7 @@
 #include "server/base/env.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 #include "storage/node/snapshot_file_transfer.h"
 
 namespace lignum::server {
@@ -85,7 +85,7 @@ class SnapshotSender {
     // Distinguishes this group from an earlier one that had the same id.
     GroupIncarnation incarnation;
     Env& env;
-    storage::Log& log;
+    const storage::TransferableLog& log;
     // Provides the newest snapshot file.
     const Checkpoints& checkpoints;
     std::size_t chunk_bytes = net::kSnapshotChunkBytes;
@@ -172,7 +172,7 @@ class SnapshotSender {
   const GroupId group_;
   const GroupIncarnation incarnation_;
   Env& env_;
-  storage::Log& log_;
+  const storage::TransferableLog& log_;
   const Checkpoints& checkpoints_;
   const std::size_t chunk_bytes_;
   TransferRateLimiter& pace_;

@@ -280,9 +280,9 @@ TEST_F(ClusterAge, AnIdleLeaderWhoseClockIsAheadWritesNothing) {
   cluster.node(*cluster.leader(testing::kData)).world.now.wall += 10 * kYear;
   ASSERT_TRUE(append(1));
   cluster.advance(2 * kMinute);
-  const LogId last = leading_replica().log().last();
+  const LogId last = leading_replica().raft_log().last();
   cluster.advance(30 * kSecond);
-  EXPECT_EQ(leading_replica().log().last(), last);
+  EXPECT_EQ(leading_replica().raft_log().last(), last);
 }
 
 TEST_F(ClusterAge, SingleWrongClockDoesNotDetermineDowntime) {

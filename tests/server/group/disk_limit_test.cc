@@ -8,7 +8,7 @@
 
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 
 namespace lignum::server {
 namespace {

@@ -290,8 +290,9 @@ TEST_F(EraseTest, BatchThatCannotBeRewrittenDoesNotBlockThePurgeOfItsSegment) {
   erase(kDenseRecords);
   const std::size_t node = leader();
   ASSERT_TRUE(cluster.node(node).host().router().on_group(kGroup, [this](DataGroup& data) {
-    data.replica().log().set_erased({.stream = StreamId(stream), .shard = ShardNumber(0)},
-                                    OffsetSet::decode({0, 1, kDenseRecords - 1, 1}).value());
+    data.replica().log_cleaning().set_erased(
+        {.stream = StreamId(stream), .shard = ShardNumber(0)},
+        OffsetSet::decode({0, 1, kDenseRecords - 1, 1}).value());
   }));
   advance(kPurge);
   EXPECT_THAT(files_with(node, "secret"), IsEmpty());
@@ -467,12 +468,12 @@ TEST_F(EraseTest, MetadataGroupRetriesAFailedRemoval) {
     replica.checkpoint();
     advance(kSecond);
   }
-  ASSERT_GT(replica.log().purge_backlog().segments, 0U);
+  ASSERT_GT(replica.log_cleaning().purge_backlog().segments, 0U);
   EXPECT_THAT(cluster.node(node).world.reports,
               Contains(HasSubstr("group 0: an old segment cannot be removed")).Times(1));
   disk.clear_faults();
   advance(3 * kSecond);
-  EXPECT_EQ(replica.log().purge_backlog().segments, 0U);
+  EXPECT_EQ(replica.log_cleaning().purge_backlog().segments, 0U);
 }
 
 TEST_F(EraseTest, PurgeResumesAfterACrashAtAnyTime) {

@@ -28,7 +28,7 @@
 #include "server/group/trim_cause.h"
 #include "server/service/call.h"
 #include "server/state/meta/stream_config.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -143,7 +143,7 @@ class EvictionTest : public ::testing::Test {
     const ServiceReply reply = ask_shard(name, 0, erase_request(route(name).id.value(), offset, 1));
     ASSERT_TRUE(reply.response.has_erase());
   }
-  storage::Log::Usage usage(std::size_t node = 0) { return cluster->status_of(node, kGroup).usage; }
+  storage::LogUsage usage(std::size_t node = 0) { return cluster->status_of(node, kGroup).usage; }
   // Lets the cleaner work for a while without compression, and then with it. Checks that the log
   // does not expand by more than a few segments, and that the cleaner finishes by itself.
   void expect_cleaning_waits_for_compression() {

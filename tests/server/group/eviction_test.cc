@@ -35,7 +35,6 @@
 #include "server/state/meta/stream_config.h"
 #include "storage/columns/search/filter_keys.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "tests/server/group/eviction_fixture.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"

@@ -648,7 +648,7 @@ TEST(LostQuorum, ReportsLostKeysAndKeepsServing) {
   for (Replica* const replica : cluster.node(2).host().replicas()) {
     const ShardKey key{.stream = StreamId(compacted), .shard = ShardNumber(0)};
     if (replica->group() == kData)
-      replica->log().set_future_starts({{key, Offset(20'003)}}, Index(1'000'000));
+      replica->log_cleaning().set_future_starts({{key, Offset(20'003)}}, Index(1'000'000));
     for (int i = 0; i < 2; ++i) {
       ASSERT_TRUE(trial.append(1));
       replica->checkpoint();

@@ -34,7 +34,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "tests/server/batches.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -288,7 +288,8 @@ TEST_F(OffloadTest, RetentionKeepsPublishedRecordsThatTheLogLacks) {
   append_and_publish(100);
   append(30);
   on_leader([this](DataGroup& group) {
-    group.replica().log().set_shard_start(key, Offset(131), group.replica().applied().index);
+    group.replica().log_cleaning().set_shard_start(key, Offset(131),
+                                                   group.replica().applied().index);
   });
   for (int i = 0; i < 3; ++i) {
     on_leader([](DataGroup& group) { group.replica().checkpoint(); });

@@ -418,7 +418,7 @@ TEST_F(ShardMatrix, FreedEarlyOnAFollower) {
   const std::size_t follower = (leader() + 1) % 3;
   const auto replicas = cluster->node(follower).host().replicas();
   Replica& replica = **std::ranges::find(replicas, kData, &Replica::group);
-  replica.log().set_future_starts(
+  replica.log_cleaning().set_future_starts(
       {{{.stream = stream, .shard = ShardNumber(0)}, Offset(3)},
        {{.stream = route("filler").id, .shard = ShardNumber(0)}, Offset(30)}},
       Index(1'000'000));

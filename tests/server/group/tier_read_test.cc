@@ -26,7 +26,7 @@
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "tests/server/manual_tier.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -267,8 +267,9 @@ TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
 TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
   tier->offload(kOffloaded);
   const auto env = node->world.make_env();
-  ShardHistory history([this]() -> const storage::Log& { return tier->group().replica().log(); },
-                       *env, tier->group().state(), tier->group().tier_reader());
+  ShardHistory history(
+      [this]() -> const storage::LogReader& { return tier->group().replica().log(); }, *env,
+      tier->group().state(), tier->group().tier_reader());
   storage::FooterSet footers;
   // The time goes back if the retention is extended.
   for (const std::size_t i : {1U, 2U, 7U, 3U, 8U, 10U}) {

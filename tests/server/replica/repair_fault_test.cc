@@ -19,7 +19,7 @@
 #include "raft/messages.h"
 #include "server/replica/replica.h"
 #include "storage/format/log_position.h"
-#include "storage/log/log.h"
+#include "storage/log/transferable_log.h"
 #include "tests/server/batches.h"
 #include "tests/server/replica/repair_fixture.h"
 #include "tests/server/sim_node.h"
@@ -43,7 +43,7 @@ TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
   // Acknowledged by the leader and the victim alone.
   cluster.cut_off(behind);
   fill(10);
-  storage::Log& log = replica(leads)->log();
+  const storage::TransferableLog& log = replica(leads)->raft_log();
   const auto kept = log.read_retained(Index(0), log.durable(), std::size_t{64} << 20)();
   ASSERT_TRUE(kept);
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
@@ -109,7 +109,7 @@ TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
   ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr; }));
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
   ASSERT_EQ(forged.size(), 2U);
-  storage::Log& log = replica(victim)->log();
+  const storage::TransferableLog& log = replica(victim)->raft_log();
   for (const auto& [in_rebuild, header] : forged) {
     const auto kept = log.read_retained(Index(header.index.value() - 1), log.durable(), 1)();
     ASSERT_TRUE(kept && !kept->empty());

@@ -461,7 +461,7 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
                                 .pass_interval = 500 * kMillisecond};
   // Alone, the replica learns of no commit.
   ASSERT_TRUE(cluster.start(victim));
-  const Index had = replica(victim)->log().durable();
+  const Index had = replica(victim)->raft_log().durable();
   ASSERT_LT(replica(victim)->applied().index, had);
   const std::string path = segment(victim, "1", true);
   std::vector<std::byte> bytes = cluster.cell(victim).disk->contents(path);
@@ -474,7 +474,7 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   ASSERT_TRUE(cluster.start((victim + 1) % 3));
   ASSERT_TRUE(cluster.start((victim + 2) % 3));
   ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  EXPECT_GE(replica(victim)->log().durable(), had);
+  EXPECT_GE(replica(victim)->raft_log().durable(), had);
   expect_all(victim);
 }
 

@@ -24,7 +24,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/query/count_aggregation.h"

@@ -45,6 +45,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/query/exec/count_sink.h"

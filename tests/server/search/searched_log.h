@@ -39,6 +39,8 @@
 #include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
 #include "storage/log/log.h"
+#include "storage/log/log_reader.h"
+#include "storage/log/log_space.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/count_sink.h"

@@ -34,7 +34,7 @@
 #include "server/service/request_handlers.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/user_table.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"

@@ -47,8 +47,9 @@ class BalancerClusterTest : public ::testing::Test {
     ASSERT_TRUE(cluster.start_all());
     ASSERT_TRUE(
         cluster.wait([this] { return cluster.leader(kMetaGroup) && cluster.leader(kOne); }));
-    ASSERT_TRUE(cluster.node(0).host().router().on_group(
-        kOne, [this](DataGroup& group) { percent = group.replica().log().usage().disk_bytes; }));
+    ASSERT_TRUE(cluster.node(0).host().router().on_group(kOne, [this](DataGroup& group) {
+      percent = group.replica().log_accounting().usage().disk_bytes;
+    }));
     testing::greet(cluster);
     clients = std::make_unique<testing::InternalClients>(cluster);
     run(60);

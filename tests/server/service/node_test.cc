@@ -27,7 +27,7 @@
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "storage/format/record_batch.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"

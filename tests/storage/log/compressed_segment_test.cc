@@ -32,6 +32,8 @@
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
 #include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frame_scanner.h"
@@ -151,7 +153,7 @@ TEST(CompressedSegmentTest, HasTheVersionThatTheFeatureLevelAllows) {
 TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
   // Several blocks, with many small batches of three shards.
   Sealed log(4, (9 << 19) + 4096, 900);
-  const Log::Usage before = log.world.log().usage();
+  const LogUsage before = log.world.log().usage();
   EXPECT_EQ(before.waiting_segments, 1U);
   ASSERT_TRUE(run_idle_jobs(log.world.log()));
   EXPECT_EQ(segment_on(log.disk, kFirst), std::pair(log.plain, true));
@@ -168,7 +170,7 @@ TEST(CompressedSegmentTest, PreservesBytesAndPositions) {
     EXPECT_EQ(difference_of_shard(log.world.log(), log.world.model, shard_key(shard), 30'000), "");
   }
   // Retention must not depend on whether a replica has compressed its segments.
-  const Log::Usage after = log.world.log().usage();
+  const LogUsage after = log.world.log().usage();
   EXPECT_EQ(after.bytes, before.bytes);
   EXPECT_EQ(after.live_bytes, before.live_bytes);
   EXPECT_EQ(after.disk_bytes, before.disk_bytes - log.plain.size() +
@@ -243,11 +245,11 @@ struct Sparse : Sealed {
 
 TEST(RewriteTest, CopyEntersTheLogCompressed) {
   Sparse fixture({12});
-  const Log::Usage before = fixture.log.usage();
+  const LogUsage before = fixture.log.usage();
   ASSERT_TRUE(fixture.run_one_job());
   EXPECT_GT(fixture.world.options.ledger->reserved_bytes(), 0U);
   fixture.run_cleaning_jobs();
-  const Log::Usage after = fixture.log.usage();
+  const LogUsage after = fixture.log.usage();
   EXPECT_LT(after.bytes, before.bytes);
   EXPECT_LE(after.disk_bytes, before.disk_bytes);
   EXPECT_EQ(after.accounts.backlog, 0U);
@@ -285,7 +287,7 @@ TEST(RewriteTest, FailingSegmentBacksOffAlone) {
 TEST(RewriteTest, TakesTurnsWithCompression) {
   Sparse fixture({12, 12, 12, 12});
   seal_segments(fixture.world, {100, 100, 100, 100});
-  const Log::Usage before = fixture.log.usage();
+  const LogUsage before = fixture.log.usage();
   for (int i = 0; i < 4; ++i) {
     ASSERT_TRUE(fixture.run_one_job());
     fixture.run_cleaning_jobs();
@@ -607,7 +609,7 @@ struct Grown {
   void append() { EXPECT_TRUE(world.append_to(shard_key(0), 20'000) && world.flush()); }
   // Returns the size of the new active segment, or 0 if the old one was not sealed.
   std::uint64_t roll_at(WallTime now) {
-    const Log::Usage before = world.log().usage();
+    const LogUsage before = world.log().usage();
     for (int tick = 0; tick < 2; ++tick) {
       if (world.log().roll_if_stale(now) && world.log().stage_sync_marker()) {
         EXPECT_TRUE(world.flush());

@@ -14,7 +14,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "tests/storage/log/repair_fixture.h"
 #include "tests/storage/log_fixture.h"

@@ -13,8 +13,9 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
+#include "storage/log/raft_log.h"
+#include "storage/log/read_plan.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 

@@ -11,7 +11,6 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "storage/io/huge_page_pool.h"
-#include "storage/log/log.h"
 #include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"

@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/io/file.h"
-#include "storage/log/log.h"
+#include "storage/log/read_plan.h"
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 

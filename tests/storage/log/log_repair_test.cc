@@ -27,7 +27,6 @@
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
-#include "storage/log/log.h"
 #include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "storage/log/manifest.h"

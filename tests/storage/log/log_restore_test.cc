@@ -19,7 +19,7 @@
 #include "raft/entry.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
-#include "storage/log/log.h"
+#include "storage/log/log_space.h"
 #include "storage/log/staged_log.h"
 #include "tests/storage/crash_images.h"
 #include "tests/storage/log_fixture.h"

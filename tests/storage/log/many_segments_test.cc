@@ -21,7 +21,8 @@
 #include "raft/entry.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_reader.h"
 #include "storage/log/segment.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/staged_log.h"  // IWYU pragma: keep

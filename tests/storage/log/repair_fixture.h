@@ -16,7 +16,6 @@
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
 #include "storage/log/corruption_map.h"
-#include "storage/log/log.h"
 #include "storage/log/log_evidence.h"
 #include "storage/log/log_repair.h"
 #include "tests/storage/log_fixture.h"

@@ -17,7 +17,6 @@
 #include "raft/base/types.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
 #include "storage/log/staged_log.h"  // IWYU pragma: keep

@@ -27,6 +27,8 @@
 #include "storage/io/file.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log.h"
+#include "storage/log/log_accounting.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
 #include "storage/log/segment_frame_scanner.h"
@@ -254,7 +256,7 @@ TEST_F(Segmented, AccountsReadNoFileAndNeverOverstateLiveBytes) {
     for (std::uint32_t record = 0; record < entry.header.record_count; ++record) {
       trim(shard, entry.header.base_offset + record);
       log.purge_dead();
-      const Log::Usage usage = log.usage();
+      const LogUsage usage = log.usage();
       ASSERT_LE(usage.live_bytes, live);
       ASSERT_GE(usage.live_bytes + log_options().segment_bytes_max / 256, live);
       ASSERT_EQ(usage.unpurged_segments > 0, index > Index(1));

@@ -13,7 +13,6 @@
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "storage/log/log.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"

@@ -7,7 +7,6 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 #include "storage/format/frame_codec.h"
-#include "storage/log/log.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -28,6 +27,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
+#include "storage/log/log_space.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segmented_log.h"
 #include "storage/node/hard_state_block.h"
