@@ -51,6 +51,7 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/log/log_space.h"
@@ -83,9 +84,9 @@ Result<void> check_divert_level(const Router& router, const net::StreamSettings&
   return router.metadata().require_feature_level(kDivertLevel, "the stream setting divert");
 }
 
-ShardLayout shard_layout(const Router& router) {
-  return router.metadata().feature_level() >= kDistinctGroupsLevel ? ShardLayout::kConsecutive
-                                                                   : ShardLayout::kHashed;
+PlacementRule placement_rule(const Router& router) {
+  return router.metadata().feature_level() >= kDistinctGroupsLevel ? PlacementRule::kConsecutive
+                                                                   : PlacementRule::kHashed;
 }
 
 // Validates the settings that a request gives for a stream with `shards` shards, and returns them
@@ -567,7 +568,7 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   // The origin only labels the stream, so a cluster that cannot store it yet does without.
   const bool from_kafka = request.from_kafka && metadata_.feature_level() >= kStreamOriginLevel;
   propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka,
-                               shard_layout(router_)),
+                               placement_rule(router_)),
           request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
@@ -638,7 +639,7 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
   if (allowed && settings.local_retention_ms && !was_tiered) allowed = check_can_tier();
   if (!allowed) return reply(refuse(allowed.error()));
   execute(
-      encode_change_stream(name, settings, shard_layout(router_), pending), deadline,
+      encode_change_stream(name, settings, placement_rule(router_), pending), deadline,
       [this, deadline,
        reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
         if (!outcome) return reply(std::unexpected(outcome.error()));

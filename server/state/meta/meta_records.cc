@@ -35,6 +35,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
@@ -127,26 +128,26 @@ Payload encode_init_cluster(const InitClusterCommand& command) {
 
 Payload encode_create_stream(const std::string& name, const net::StreamSettings& settings,
                              const std::string& creator, std::uint64_t pick, bool from_kafka,
-                             ShardLayout layout) {
+                             PlacementRule rule) {
   schema::MetaCommand out;
   schema::CreateStream& body = *out.mutable_create_stream();
   body.set_name(name);
   body.set_pick(pick);
   body.set_creator(creator);
   body.set_from_kafka(from_kafka);
-  body.set_distinct_groups(layout == ShardLayout::kConsecutive);
+  body.set_distinct_groups(rule == PlacementRule::kConsecutive);
   // In this message an absent retention would mean 0.
   net::encode_settings(with_defaults(settings, {}, false), body);
   return payload_of(out);
 }
 
 Payload encode_change_stream(const std::string& name, const net::StreamSettings& settings,
-                             ShardLayout layout,
+                             PlacementRule rule,
                              const std::optional<net::PendingDeletion>& pending) {
   schema::MetaCommand out;
   out.mutable_change_stream()->set_name(name);
   if (pending) net::encode_pending(*pending, *out.mutable_change_stream()->mutable_pending());
-  out.mutable_change_stream()->set_distinct_groups(layout == ShardLayout::kConsecutive);
+  out.mutable_change_stream()->set_distinct_groups(rule == PlacementRule::kConsecutive);
   net::encode_settings(settings, *out.mutable_change_stream());
   return payload_of(out);
 }

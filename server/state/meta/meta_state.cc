@@ -37,6 +37,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/feature_level.h"
@@ -77,8 +78,8 @@ std::vector<GroupReplicas> group_nodes(
   return out;
 }
 
-ShardLayout layout_of(const auto& command) {
-  return command.distinct_groups() ? ShardLayout::kConsecutive : ShardLayout::kHashed;
+PlacementRule placement_rule_of(const auto& command) {
+  return command.distinct_groups() ? PlacementRule::kConsecutive : PlacementRule::kHashed;
 }
 
 MetaOutcome outcome_or_error(const Result<void>& applied, MetaOutcome outcome) {
@@ -302,7 +303,7 @@ MetaOutcome MetaState::create_stream(const schema::CreateStream& command, WallTi
   const StreamId id(next_stream_.value() + command.pick() % kIdsPerStream);
   next_stream_ = StreamId(next_stream_.value() + kIdsPerStream);
   new_stream->id = id;
-  new_stream->shards = place_stream(id, command.shards(), data_groups_, layout_of(command));
+  new_stream->shards = place_stream(id, command.shards(), data_groups_, placement_rule_of(command));
   new_stream->created = now;
   new_stream->creator = command.creator();
   new_stream->from_kafka = command.from_kafka();
@@ -340,7 +341,7 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
   }
   auto updated = apply_stream_command(*found, net::settings_of(command));
   if (updated && command.has_shards())
-    updated = with_shards(*updated, command.shards(), layout_of(command));
+    updated = with_shards(*updated, command.shards(), placement_rule_of(command));
   if (!updated) return updated.error();
   if (command.has_pending())
     add_pending_limits(*updated, net::decode_pending(command.pending()), found->pending);
@@ -349,14 +350,14 @@ MetaOutcome MetaState::change_stream(const schema::ChangeStream& command) {
 }
 
 Result<net::StreamRoute> MetaState::with_shards(net::StreamRoute stream, std::uint32_t shards,
-                                                ShardLayout layout) const {
+                                                PlacementRule rule) const {
   TRY(check_growth(stream, shards));
   const auto added = static_cast<std::uint32_t>(shards - stream.target_shards());
   if (added == 0) return stream;
   TRY(check_shard_quota(stream.creator, added));
   std::uint64_t total_shards = 0;
   for (const auto& [creator, owned] : shards_by_creator_) total_shards += owned;
-  return plan_growth(std::move(stream), shards, data_groups_, layout, streams_, total_shards);
+  return plan_growth(std::move(stream), shards, data_groups_, rule, streams_, total_shards);
 }
 
 Result<void> MetaState::note_growth(StreamId id, const AnnouncedShards& announced) {

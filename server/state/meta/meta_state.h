@@ -58,6 +58,7 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/rule_table.h"
 #include "server/state/meta/user_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 
@@ -110,11 +111,11 @@ struct InitClusterCommand {
                                            const net::StreamSettings& settings,
                                            const std::string& creator = {}, std::uint64_t pick = 0,
                                            bool from_kafka = false,
-                                           ShardLayout layout = ShardLayout::kHashed);
+                                           PlacementRule rule = PlacementRule::kHashed);
 // `pending` has the limits that take effect later.
 [[nodiscard]] Payload encode_change_stream(const std::string& name,
                                            const net::StreamSettings& settings,
-                                           ShardLayout layout = ShardLayout::kHashed,
+                                           PlacementRule rule = PlacementRule::kHashed,
                                            const std::optional<net::PendingDeletion>& pending = {});
 // Unless `id` is 0, the command deletes the stream only if it has that ID. Without `pending`, it
 // also purges the stream.
@@ -264,7 +265,7 @@ class MetaState final : public StateMachine {
                                                std::uint32_t shards) const;
   [[nodiscard]] MetaOutcome change_stream(const schema::ChangeStream& command);
   [[nodiscard]] Result<net::StreamRoute> with_shards(net::StreamRoute stream, std::uint32_t shards,
-                                                     ShardLayout layout) const;
+                                                     PlacementRule rule) const;
   void replace_stream(net::StreamRoute stream);
   // These are in stream_deletion.cc.
   [[nodiscard]] MetaOutcome delete_stream(const schema::DeleteStream& command);

@@ -13,11 +13,12 @@
 
 #include "net/routing/hash_ring.h"
 #include "raft/base/types.h"
+#include "server/state/shard/shard_layout.h"
 
 namespace lignum::server {
 
 std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
-                                  const std::vector<GroupId>& groups, ShardLayout layout) {
+                                  const std::vector<GroupId>& groups, PlacementRule rule) {
   const net::HashRing ring(groups);
   const StreamId number(stream.value() / kIdsPerStream);
   const auto hashed = [&](std::uint32_t shard) {
@@ -28,7 +29,7 @@ std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
   std::vector<GroupId> placement;
   placement.reserve(shards);
   for (std::uint32_t shard = 0; shard < shards; ++shard) {
-    placement.push_back(layout == ShardLayout::kHashed ? hashed(shard)
+    placement.push_back(rule == PlacementRule::kHashed ? hashed(shard)
                                                        : groups[(first + shard) % groups.size()]);
   }
   return placement;

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/types.h"
+#include "server/state/shard/shard_layout.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum::server {
@@ -23,7 +24,7 @@ inline constexpr std::uint64_t kIdsPerStream = std::uint64_t{1} << 20;
 
 // How the shards of a stream are assigned to groups. State machines apply these rules, so neither
 // may ever change.
-enum class ShardLayout : std::uint8_t {
+enum class PlacementRule : std::uint8_t {
   // The hash ring places each shard on its own, so several may share a group. Feature level 1.
   kHashed,
   // The ring places shard 0, and the others take the following groups in turn. Consecutive groups
@@ -35,7 +36,7 @@ enum class ShardLayout : std::uint8_t {
 // depend on which of its reserved ids the stream got.
 [[nodiscard]] std::vector<GroupId> place_stream(StreamId stream, std::uint32_t shards,
                                                 const std::vector<GroupId>& groups,
-                                                ShardLayout layout);
+                                                PlacementRule rule);
 
 // Replica placement. The functions are deterministic: the same arguments give the same result on
 // every node and in every build.

@@ -20,6 +20,7 @@
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 
@@ -49,7 +50,7 @@ Result<void> check_growth(const net::StreamRoute& stream, std::uint32_t shards) 
 }
 
 Result<net::StreamRoute> plan_growth(net::StreamRoute stream, std::uint32_t shards,
-                                     const std::vector<GroupId>& groups, ShardLayout layout,
+                                     const std::vector<GroupId>& groups, PlacementRule rule,
                                      const std::map<StreamId, net::StreamRoute>& streams,
                                      std::uint64_t total_shards) {
   std::map<GroupId, std::size_t> held;
@@ -61,7 +62,7 @@ Result<net::StreamRoute> plan_growth(net::StreamRoute stream, std::uint32_t shar
       for (const GroupId group : each.planned_shards) ++held[group];
     }
   }
-  const std::vector<GroupId> placed = place_stream(stream.id, shards, groups, layout);
+  const std::vector<GroupId> placed = place_stream(stream.id, shards, groups, rule);
   while (stream.target_shards() < shards) {
     const GroupId group = placed[stream.target_shards()];
     // A shard that cannot be opened would block the readers of the whole stream.
@@ -81,7 +82,8 @@ net::StreamRoute list_announced(net::StreamRoute stream, const AnnouncedShards& 
                                 const std::vector<GroupId>& groups, ProducerId next_producer) {
   const auto before = static_cast<std::uint32_t>(stream.shards.size());
   const auto shards = static_cast<std::uint32_t>(announced.groups.size());
-  const std::vector<GroupId> placed = place_stream(stream.id, shards, groups, ShardLayout::kHashed);
+  const std::vector<GroupId> placed =
+      place_stream(stream.id, shards, groups, PlacementRule::kHashed);
   for (std::uint32_t number = before; number < shards; ++number) {
     // A recovery from a lost quorum may have lost the group too.
     const bool exists = std::ranges::binary_search(groups, announced.groups[number]);

@@ -18,6 +18,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/state/meta/placement.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::schema {
@@ -35,7 +36,7 @@ namespace lignum::server {
 // list and plan `total_shards` together.
 [[nodiscard]] Result<net::StreamRoute> plan_growth(
     net::StreamRoute stream, std::uint32_t shards, const std::vector<GroupId>& groups,
-    ShardLayout layout, const std::map<StreamId, net::StreamRoute>& streams,
+    PlacementRule rule, const std::map<StreamId, net::StreamRoute>& streams,
     std::uint64_t total_shards);
 
 // Lists the announced shards that `stream` lacks; there must be some. They need not be planned,

@@ -30,6 +30,7 @@
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
+#include "server/state/shard/shard_layout.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 #include "storage/text/encoding.h"
@@ -143,8 +144,8 @@ TEST_F(MetaStateTest, ConsecutiveLayoutUsesEveryGroupBeforeAnyTwice) {
   // The ring alone puts all shards of the third stream into one group.
   for (std::uint64_t number = 1; number <= 5; ++number) {
     const std::string name = "s" + std::to_string(number);
-    apply(encode_create_stream(name, {.shards = 2}, {}, 0, false, ShardLayout::kConsecutive));
-    apply(encode_change_stream(name, {.shards = 6}, ShardLayout::kConsecutive));
+    apply(encode_create_stream(name, {.shards = 2}, {}, 0, false, PlacementRule::kConsecutive));
+    apply(encode_change_stream(name, {.shards = 6}, PlacementRule::kConsecutive));
     const net::StreamRoute stream = *state.table()->find(name);
     std::vector<GroupId> groups = stream.shards;
     groups.insert(groups.end(), stream.planned_shards.begin(), stream.planned_shards.end());
