@@ -30,6 +30,7 @@ lignum_library(lignum_state
     state/shard/dropped_shards.cc
     state/shard/producer_table.cc
     state/shard/retention.cc
+    state/shard/shard_layout.cc
     state/shard/shard_state_codec.cc
     state/shard/shard_state.cc
     state/shard/tier_table.cc

@@ -41,6 +41,7 @@
 #include "server/state/meta/user_table.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/consumer_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "server/state/shard/tier_table.h"
@@ -458,7 +459,7 @@ class Restore {
       }
       Shard shard;
       TRY(decode_shard_record(pair.value(), shard));
-      if (!shard.compaction || shard.stored_from() == shard.start) continue;
+      if (!shard.compaction || !shard.layout().uses(ShardSource::kCompactedLog)) continue;
       const CompactedRange& range = shard.compaction->current;
       const auto log = ends.find(net::compacted_log_of(key->shard));
       const bool complete = log != ends.end() && log->second->start() == range.stored_at.value() &&

@@ -30,6 +30,7 @@
 #include "server/replica/replica.h"
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/dropped_shards.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "server/state/shard/tier_table.h"
@@ -48,7 +49,7 @@ void add_shard(const ShardState& shards, ShardKey key, schema::GroupState& state
   schema::ShardEnd& end = *state.add_shards();
   end.set_stream(key.stream.value());
   end.set_shard(key.shard.value());
-  end.set_start(shard->stored_from().value());
+  end.set_start(backed_up_from(*shard).value());
   end.set_next(shard->next.value());
   end.set_local_start(shard->local_start.value());
   end.set_last_append_us(to_micros(shard->last_append));
@@ -239,7 +240,7 @@ bool GroupBackupReader::is_retained(const EntryHeader& batch) const {
   const Shard* const shard = shards_ == nullptr ? nullptr : shards_->find(batch.shard);
   const Offset end = batch.base_offset + batch.record_count;
   // An applied batch beyond the shard's end was deleted before the shard was opened again.
-  return shard != nullptr && end > shard->stored_from() && end <= shard->next;
+  return shard != nullptr && end > backed_up_from(*shard) && end <= shard->next;
 }
 
 void GroupBackupReader::finish(const GroupBatchesRequest& request,
@@ -267,7 +268,7 @@ void GroupBackupReader::finish(const GroupBatchesRequest& request,
     const bool wanted = !item.skip_to && header.kind == EntryKind::kBatch && time > request.after;
     // Whether the log still has an offloaded batch depends on its cleaning, so none is returned.
     if (wanted && is_retained(header) &&
-        header.base_offset >= shards_->find(header.shard)->local_start)
+        shards_->find(header.shard)->layout().source_of(header.base_offset) != ShardSource::kTier)
       found.batches.push_back(std::move(item.entry));
   }
   const auto ambiguous = std::ranges::find_if(found.batches, [this](const Entry& batch) {

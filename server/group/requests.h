@@ -28,6 +28,7 @@
 #include "server/group/tier_usage.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log_reader.h"
@@ -58,11 +59,7 @@ struct ShardBounds {
   std::optional<CompactedRange> compacted = std::nullopt;
   // Append time of the record before `start`; 0 if there is none, or it is unknown.
   WallTime last_trimmed{};
-  // The records below this offset are offloaded, unless they are trimmed.
-  Offset local_start{};
-
-  // The first offset that is not compacted.
-  [[nodiscard]] Offset dirty_from() const { return compacted ? compacted->below : start; }
+  ShardLayout layout{};
 
   // Returns the closed time of the shard, given that of its group. For a sealed section it is at
   // most the time at which the next section begins.

@@ -11,8 +11,11 @@
 #include "raft/base/types.h"
 #include "server/group/router.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
+#include "storage/format/offset_set.h"
+#include "storage/log/log.h"
 #include "storage/log/log_reader.h"
 
 namespace lignum::server {
@@ -22,11 +25,12 @@ std::optional<TierUsage> tier_usage_of(ShardKey key, const ShardState& state,
   const auto table = router.table();
   const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
   const Shard& shard = state.shards().at(key);
-  if (stream == nullptr || (!is_tiered(*stream) && !shard.has_offloaded())) return std::nullopt;
+  if (stream == nullptr || (!is_tiered(*stream) && !shard.layout().uses(ShardSource::kTier)))
+    return std::nullopt;
   const TierTable& tier = state.tier();
-  TierUsage usage{
-      .offloaded_records = std::max(shard.start, shard.local_start) - shard.start,
-      .offloaded_bytes = tier.estimate_bytes(key, {.from = shard.start, .to = shard.local_start})};
+  const OffsetRange offloaded = shard.layout().range_of(ShardSource::kTier);
+  TierUsage usage{.offloaded_records = offloaded.to - offloaded.from,
+                  .offloaded_bytes = tier.estimate_bytes(key, offloaded)};
   const Offset published = state.offloadable_until(key);
   if (published == shard.next) return usage;
   const std::uint64_t local = log.estimate_bytes_below(key, shard.next);

@@ -43,6 +43,7 @@
 #include "server/service/request_handlers.h"
 #include "server/service/search.h"
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/log/footer_set.h"
@@ -261,14 +262,14 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       const Offset from(shard.from_offset());
       // A search must take the shards through each bundle together. Plain reads of offloaded
       // records would wait for the store one wave after the other, so they are declined.
-      const Offset lowest = call_.search ? state.start : state.local_from();
+      const Offset lowest = call_.search ? state.start : state.layout().log_start();
       if (from == state.next && shard.has_after_us() == (state.last_append != WallTime()) &&
           wall_time(shard.after_us()) == state.last_append) {
         result.set_unchanged(true);
       } else if (from >= lowest && from <= state.next && !section->compacted &&
                  (!call_.search || searched.insert(section->stored).second)) {
         result.set_postponed(true);
-        has_offloaded_ |= from < state.local_start;
+        has_offloaded_ |= state.layout().source_of(from) == ShardSource::kTier;
         unread_.push_back({.index = i, .stored = section->stored});
       }
     }

@@ -64,7 +64,7 @@ void encode_read(ReadOutcome outcome, Payload counts, wire::ReadReply& reply,
   reply.set_closed_time_us(to_micros(outcome.closed_time));
   reply.set_stream_shards(outcome.bounds.stream_shards);
   if (outcome.next_after) reply.set_next_after_us(to_micros(*outcome.next_after));
-  if (outcome.bounds.compacted) reply.set_compacted_below(outcome.bounds.dirty_from().value());
+  if (const auto& range = outcome.bounds.compacted) reply.set_compacted_below(range->below.value());
   if (counts.empty()) return;
   reply.set_counts_bytes(static_cast<std::uint32_t>(counts.size()));
   payload.push_back(std::move(counts));

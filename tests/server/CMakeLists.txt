@@ -120,6 +120,7 @@ lignum_test(server_state_tests
     state/retention_test.cc
     state/user_table_test.cc
     state/producer_eviction_test.cc
+    state/shard_layout_test.cc
     state/shard_state_test.cc
     state/state_random_test.cc
     state/tier_table_test.cc

@@ -21,6 +21,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/tier_cache.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "tests/server/sim_node.h"
@@ -75,7 +76,7 @@ class ManualTier {
       commit(encode_offload_shard(header.shard, header.base_offset + header.record_count,
                                   header.append_time));
     }
-    CHECK(group().state().find(key)->has_offloaded());
+    CHECK(group().state().find(key)->layout().uses(ShardSource::kTier));
   }
   void commit(Payload command) {
     Entry entry;

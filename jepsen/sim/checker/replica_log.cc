@@ -236,8 +236,8 @@ Result<std::optional<RestoredShard>> read_restored_shard(SimDisk& disk,
       TRY(unpack_chunk(chunk.payload, key, shard->start, restored.batches));
     }
   }
-  TRY_ASSIGN(dirty,
-             read_entries(*opened.log, key, {.from = shard->local_from(), .to = shard->next}));
+  TRY_ASSIGN(dirty, read_entries(*opened.log, key,
+                                 {.from = shard->layout().log_start(), .to = shard->next}));
   restored.batches.insert(restored.batches.end(), dirty.begin(), dirty.end());
   return restored;
 }

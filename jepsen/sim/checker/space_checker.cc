@@ -158,7 +158,7 @@ std::uint64_t SpaceChecker::live_bytes_max(SimNode& node) {
       if (stream == streams_.end() || net::is_compacted_log(key)) continue;
       const std::uint64_t compacted = shard.compaction ? shard.compaction->current.records : 0;
       record_bytes[group] +=
-          (shard.next - shard.local_from() + compacted) * stream->second.record_bytes;
+          (shard.next - shard.layout().log_start() + compacted) * stream->second.record_bytes;
     }
   }
   for (const auto& [group, hosted] : *groups) bytes += record_bytes[group];
@@ -208,9 +208,9 @@ std::uint64_t SpaceChecker::requested_bytes(SimNode& node) {
       // The streams of a group share one horizon, so it can pass records that are below their
       // minimum age. check_start() verifies that those stay. An offload has no minimum age.
       const Duration age = tiered ? Duration() : route->evict_after_ms * kMillisecond;
-      bytes += streams_[key.stream].record_bytes * count_appended_by(appended_[net::shard_of(key)],
-                                                                     shard.local_from(), end,
-                                                                     *horizon, world_.now() - age);
+      bytes += streams_[key.stream].record_bytes *
+               count_appended_by(appended_[net::shard_of(key)], shard.layout().log_start(), end,
+                                 *horizon, world_.now() - age);
     }
   }
   return bytes;

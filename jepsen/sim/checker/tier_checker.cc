@@ -237,7 +237,7 @@ Result<std::vector<Entry>> read_offloaded(net::BackupRepository& repository, Gro
                                           const server::TierTable& tier, ShardKey key,
                                           const server::Shard& shard) {
   std::vector<Entry> batches;
-  if (!shard.has_offloaded()) return batches;
+  if (shard.local_start <= shard.start) return batches;
   const auto wanted = [&](const schema::BundleShard& part) {
     return net::key_of(part) == key && part.end() > shard.start.value();
   };

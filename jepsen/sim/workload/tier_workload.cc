@@ -120,7 +120,8 @@ void TierWorkload::observe(SimNode& node) {
     if (!checker_.observe(group, data->replica().applied().index, state.tier(), state.shards()))
       continue;
     std::uint64_t& records = records_[group] = 0;
-    for (const auto& [key, shard] : state.shards()) records += shard.next - shard.stored_from();
+    for (const auto& [key, shard] : state.shards())
+      records += shard.next - server::backed_up_from(shard);
   }
 }
 

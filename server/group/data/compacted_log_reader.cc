@@ -156,6 +156,7 @@ storage::SearchPlan CompactedRead::search(storage::LogReader& log, storage::Sear
 
 void find_compacted(ShardRead read, const OffsetsRequest& request, const ShardBounds& bounds,
                     Reply<TimePosition> reply) {
+  CHECK(bounds.compacted.has_value());
   // Without a time, the first batch from this offset on ends the search.
   const Offset from =
       std::max(request.at ? Offset() : request.from.value_or(Offset()), bounds.start);
@@ -167,7 +168,7 @@ void find_compacted(ShardRead read, const OffsetsRequest& request, const ShardBo
                                 .account = request.account},
                     .at = request.at,
                     .found = {.offset = from},
-                    .high = request.at ? bounds.dirty_from() : from.next(),
+                    .high = request.at ? bounds.compacted->below : from.next(),
                     .reply = std::move(reply)}));
 }
 

@@ -31,6 +31,7 @@
 #include "server/replica/housekeeper.h"
 #include "server/state/meta/compaction_config.h"
 #include "server/state/shard/compaction_state.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"
 #include "storage/log/footer_set.h"
@@ -260,7 +261,7 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
   }
   const auto config = config_to_compact(table, key, shard);
   // A compaction reads only the log, so its copy would lack offloaded records (invariant E10).
-  if (!config || shard.has_offloaded()) return;
+  if (!config || shard.layout().uses(ShardSource::kTier)) return;
   // No command cancels a compaction, and no other can begin before it ends. One that has begun is
   // therefore finished, whether or not the shard is still due.
   if (const CompactedRange* const range = range_in_progress(&shard)) {
@@ -274,14 +275,15 @@ void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const 
 
 Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
                                 const Now& now, storage::FooterSet& footers) const {
-  if (age_ms == 0 || shard.stored_from() == shard.next) return shard.next;
+  if (age_ms == 0 || shard.layout().log_start() == shard.next) return shard.next;
   const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
   // Records of unknown age count as young, here and after a failed lookup below. The minimum lag
   // promises consumers that they see every value for that long.
-  if (!until) return shard.stored_from();
+  if (!until) return shard.layout().log_start();
   if (*until >= shard.last_append) return shard.next;
   const auto first = deps_.reader.history().find_time(key, *until + Duration(1), footers);
-  return std::clamp(first.value_or(shard.stored_from()), shard.stored_from(), shard.next);
+  return std::clamp(first.value_or(shard.layout().log_start()), shard.layout().log_start(),
+                    shard.next);
 }
 
 Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig& config,
@@ -298,7 +300,7 @@ Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig&
 std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
                                            const CompactionConfig& config, const Now& now,
                                            storage::FooterSet& footers) const {
-  const Offset dirty_from = shard.stored_from();
+  const Offset dirty_from = shard.layout().log_start();
   const Offset below = first_younger(key, shard, config.lag_min_ms, now, footers);
   // Each compaction rewrites the whole shard, so age causes at most one per maximum lag. Otherwise
   // the records that were too young for one compaction would be overdue right after it.
@@ -338,7 +340,7 @@ Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now,
   const auto config = config_to_compact(*table, key, *shard);
   if (!config) return nullptr;
   CompactionJob::Options options{
-      .dirty_from = shard->stored_from(),
+      .dirty_from = shard->layout().log_start(),
       .range = {},
       .chunk_bytes = std::min<std::size_t>(ChunkBuilder::kBytesTarget, config->dirty_bytes_min)};
   std::optional<Offset> tombstones_below;

@@ -50,6 +50,7 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/offset_set.h"
@@ -549,7 +550,7 @@ OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& 
   }
   if (request.with_splits && (outcome.offset || !request.at)) {
     // Offloaded records are not split: the ranges would evict each other's bundles from the cache.
-    const Offset from = std::max(outcome.offset.value_or(Offset()), shard.local_from());
+    const Offset from = std::max(outcome.offset.value_or(Offset()), shard.layout().log_start());
     outcome.splits = search_splits(replica_.log(), request.shard, {.from = from, .to = shard.next});
   }
   return outcome;
@@ -562,9 +563,10 @@ std::uint64_t DataGroup::shard_bytes(ShardKey key, const Shard& shard) const {
 }
 
 bool DataGroup::finds_compacted(const Shard& shard, const OffsetsRequest& request) {
-  if (!shard.compaction || shard.stored_from() == shard.start) return false;
-  if (request.at) return *request.at <= shard.compaction->current.last_append;
-  return request.from && *request.from < shard.stored_from();
+  const ShardLayout layout = shard.layout();
+  return (request.at
+              ? layout.source_of(*request.at)
+              : layout.source_of(request.from.value_or(shard.next))) == ShardSource::kCompactedLog;
 }
 
 void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
@@ -976,7 +978,7 @@ void DataGroup::forget_below_start(ShardKey key) {
   if (shard == nullptr) sizes_.forget(key);
   if (shard != nullptr && shard->compaction) forget_below_start(net::compacted_log_of(key));
   replica_.log_cleaning().set_shard_start(key, first_needed(shard), replica_.applied().index);
-  if (shard != nullptr && shard->local_from() == Offset(0)) return;
+  if (shard != nullptr && shard->layout().log_start() == Offset(0)) return;
   maintenance_.on_deleted();
 }
 

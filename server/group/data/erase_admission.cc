@@ -21,6 +21,7 @@
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
 #include "server/group/requests.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
@@ -86,7 +87,7 @@ void EraseAdmission::admit(const EraseRequest& request, Decided decided,
   if (!request.last_append || shard == nullptr || last < shard->start) {
     return compare(request, request.last_append, std::move(decided));
   }
-  if (last < shard->local_start) {
+  if (shard->layout().source_of(last) == ShardSource::kTier) {
     return reader_.tier().find_record(
         {.shard = request.shard, .from = last}, TierObjectKind::kBundle,
         {.account = request.account},

@@ -30,6 +30,7 @@
 #include "server/replica/replica.h"
 #include "server/state/meta/document_table.h"  // IWYU pragma: keep
 #include "server/state/meta/stream_config.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/feature_level.h"
@@ -272,7 +273,7 @@ bool Evictor::uses_tier(const net::RoutingTable& table, ShardKey key) const {
   // Recovered metadata may have forgotten that the stream is tiered. A trim deletes everything
   // below an offset, so evicting one local record would delete all offloaded ones with it.
   const Shard* const shard = deps_.state.find(key);
-  return shard != nullptr && shard->has_offloaded();
+  return shard != nullptr && shard->layout().uses(ShardSource::kTier);
 }
 
 std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& table, ShardKey key,
@@ -285,7 +286,7 @@ std::optional<WallTime> Evictor::offloadable_until(const net::RoutingTable& tabl
   const Shard* const shard = deps_.state.find(key);
   if (shard == nullptr) return WallTime::min();
   const Offset end = deps_.state.offloadable_until(key);
-  if (end == shard->local_from()) return WallTime::min();
+  if (end == shard->layout().log_start()) return WallTime::min();
   const TierTable& tier = deps_.state.tier();
   return tier.ranges(key, Offset(end.value() - 1)).front().last_append;
 }

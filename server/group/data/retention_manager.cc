@@ -160,19 +160,19 @@ std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const Sha
                                          ShardHistory& history, storage::FooterSet& footers) {
   const Shard& shard = state.shards().at(key);
   Offset end = state.offloadable_until(key);
-  if (end == shard.local_from() || until <= shard.last_offloaded) return std::nullopt;
+  if (end == shard.layout().log_start() || until <= shard.last_offloaded) return std::nullopt;
   // This needs no log, so it also makes the records readable that a survivor of a lost quorum
   // lacks.
   const TierRange& newest = state.tier().ranges(key, Offset(end.value() - 1)).front();
   if (const auto last = last_append_of(*shard_in(*newest.sublist, key));
       last && *last <= until && newest.end == end) {
-    return OffloadPoint{.local_start = end, .last_offloaded = *last};
+    return OffloadPoint{.log_start = end, .last_offloaded = *last};
   }
   end = std::min(end, history.find_time(key, until + Duration(1), footers).value_or(end));
-  if (end <= shard.local_from()) return std::nullopt;
+  if (end <= shard.layout().log_start()) return std::nullopt;
   const auto last = history.append_time_at(key, Offset(end.value() - 1), footers);
   if (!last) return std::nullopt;
-  return OffloadPoint{.local_start = end, .last_offloaded = *last};
+  return OffloadPoint{.log_start = end, .last_offloaded = *last};
 }
 
 RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState& state,
@@ -366,13 +366,13 @@ Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, cons
   // measured as if it were already trimmed there, or the same excess would be deleted twice.
   const WallTime cut = sizes_.cut(key, limit);
   const Offset offloaded = offloaded_after(cut, shard, state_.tier().ranges(key, shard.start));
-  const bool keeps_offloaded = offloaded < shard.local_from();
+  const bool keeps_offloaded = offloaded < shard.layout().log_start();
   // The first local record that remains.
   const Offset start =
       cut == WallTime() || keeps_offloaded
-          ? shard.local_from()
+          ? shard.layout().log_start()
           : std::clamp(history_.find_time(key, cut + Duration(1), footers).value_or(shard.next),
-                       shard.local_from(), shard.next);
+                       shard.layout().log_start(), shard.next);
   // If a footer is unreadable or does not fit into the set, `start` may be too low. The records up
   // to the cut would then count again, and the stream would lose others in their place.
   const bool past_cut = cut == WallTime() || start == shard.next ||

@@ -13,6 +13,7 @@
 #include "server/base/tier_store.h"
 #include "server/group/data/tier_reader.h"
 #include "server/group/requests.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
@@ -34,7 +35,7 @@ std::optional<Offset> ShardHistory::find_time(ShardKey key, WallTime time,
     return log_().find_time(key, time, footers);
   // The survivor of a lost quorum may have freed records without learning that they were offloaded.
   // Unlike the log, find_local() does not take those for old.
-  if (!shard->has_offloaded() || time > shard->last_offloaded)
+  if (!shard->layout().uses(ShardSource::kTier) || time > shard->last_offloaded)
     return find_local(*shard, {.shard = key, .at = time}, footers);
   refresh(key, *shard, time);
   const auto ranges = state_.tier().ranges(key, shard->start);
@@ -82,7 +83,7 @@ std::optional<WallTime> ShardHistory::append_time_at(ShardKey key, Offset offset
 }
 
 bool ShardHistory::finds_offloaded(const Shard& shard, const OffsetsRequest& request) {
-  if (!shard.has_offloaded()) return false;
+  if (!shard.layout().uses(ShardSource::kTier)) return false;
   if (request.at) return *request.at <= shard.last_offloaded;
   return request.from && *request.from < shard.local_start;
 }
@@ -113,7 +114,7 @@ std::optional<Offset> ShardHistory::find_local(const Shard& shard, const Offsets
                                                storage::FooterSet& footers) const {
   Offset first = std::max(request.from.value_or(shard.next), shard.start);
   if (request.at) {
-    const Offset local_from = shard.local_from();
+    const Offset local_from = shard.layout().log_start();
     const auto found = log_().find_time(request.shard, *request.at, footers);
     // Exclude records that are not applied yet or already trimmed.
     first = std::max(found.value_or(shard.next), local_from);

@@ -34,6 +34,7 @@
 #include "server/group/router.h"
 #include "server/group/tier_cache.h"
 #include "server/replica/replica.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_erasure.h"
@@ -77,8 +78,8 @@ Refusal unreadable_offsets(const storage::ReadError& error, ShardKey shard) {
 }
 
 bool is_trimmed_since(const ShardBounds& planned, const std::optional<ShardBounds>& now) {
-  return !now || now->start != planned.start || now->dirty_from() != planned.dirty_from() ||
-         now->local_start != planned.local_start;
+  return !now || now->start != planned.start ||
+         now->layout.log_start() != planned.layout.log_start();
 }
 
 // As in continues(), a trimmed record is not compared.
@@ -177,7 +178,7 @@ ShardBounds bounds_of(const Shard& shard) {
                      .stream_shards = static_cast<std::uint32_t>(shard.announced.groups.size()),
                      .event_time_lead = shard.event_time_lead,
                      .erased = shard.erased,
-                     .local_start = shard.local_start};
+                     .layout = shard.layout()};
   if (shard.last_append != WallTime()) bounds.last_append = shard.last_append;
   if (shard.compaction) bounds.compacted = shard.compaction->current;
   if (shard.before_first != WallTime() && shard.start == shard.first) {
@@ -234,7 +235,8 @@ bool ShardReader::is_live_tail(const ReadRequest& request, MonotonicTime now) co
   if (stopping_ || !may_read_wait(request, now)) return false;
   const auto bounds = bounds_of_(request.shard);
   if (!bounds || bounds->successor || request.from >= bounds->next ||
-      request.from < std::max(bounds->start, bounds->dirty_from())) {
+      request.from < bounds->start ||
+      bounds->layout.source_of(request.from) == ShardSource::kCompactedLog) {
     return false;
   }
   const std::size_t backlog = std::clamp<std::size_t>(request.bytes_max, 1, kBacklogBytes);
@@ -292,7 +294,8 @@ void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
                                 std::bind_front(&ShardReader::try_read, this, request),
                                 request.account);
   }
-  if (request.after && request.from > bounds->start && request.from < bounds->local_start) {
+  if (request.after && request.from > bounds->start &&
+      bounds->layout.source_of(request.from) == ShardSource::kTier) {
     return compare_offloaded(request, *bounds, std::move(reply));
   }
   if (request.from > bounds->next) {
@@ -366,9 +369,9 @@ bool ShardReader::continues(const ReadRequest& request, const ShardBounds& bound
     return !bounds.last_append || bounds.last_append == request.after;
   }
   // Compaction may have removed the record, unless it is the last one of the range.
-  if (bounds.dirty_from() > bounds.start && bounds.compacted &&
-      request.from <= bounds.dirty_from()) {
-    return request.from < bounds.dirty_from() || bounds.compacted->last_append == request.after;
+  if (const auto& range = bounds.compacted;
+      range && range->below > bounds.start && request.from <= range->below) {
+    return request.from < range->below || range->last_append == request.after;
   }
   // A trimmed record cannot be compared.
   if (request.from == bounds.start) {
@@ -421,8 +424,10 @@ void ShardReader::park(const ReadRequest& request, Reply<ReadOutcome> reply, net
 void ShardReader::fetch(const ReadRequest& request, const ShardBounds& bounds,
                         Reply<ReadOutcome> reply) {
   if (request.search) return fetch_matches(request, std::move(reply));
-  if (request.from < bounds.dirty_from()) return fetch_compacted(request, bounds, std::move(reply));
-  if (request.from < bounds.local_start) {
+  const ShardSource source = bounds.layout.source_of(request.from);
+  if (source == ShardSource::kCompactedLog)
+    return fetch_compacted(request, bounds, std::move(reply));
+  if (source == ShardSource::kTier) {
     return tier_.find_bundle({.shard = request.shard, .from = request.from}, store_wait(request),
                              [this, request, reply = std::move(reply)](const auto& bundle) mutable {
                                if (!bundle) return reply(std::unexpected(bundle.error()));
@@ -448,7 +453,7 @@ void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::
   auto bounds = bounds_of_(request.shard);
   if (!bounds || request.from < bounds->start) return try_read(request, std::move(reply), {});
   const schema::BundleShard& part = *bundle.part;
-  const Offset intact = std::min(Offset(part.first() + part.lost()), bounds->local_start);
+  const Offset intact = std::min(Offset(part.first() + part.lost()), bounds->layout.log_start());
   if (part.lost() > 0 && request.from < intact) {
     return reply(std::unexpected(accepted_loss(request.from, intact)));
   }
@@ -465,7 +470,7 @@ void ShardReader::fetch_offloaded(const ReadRequest& request, const TierReader::
                fetch_offloaded(request, bundle, *std::move(loaded), std::move(reply));
              });
   // Once per bundle: in a full cache, a prefetch at every step would displace other readers.
-  if (bundle.next && request.from == intact && bounds->next < bounds->local_start) {
+  if (bundle.next && request.from == intact && bounds->next < bounds->layout.log_start()) {
     tier_.prefetch(*bundle.next, request.account);
   }
 }
@@ -646,10 +651,11 @@ storage::SearchPlan ShardReader::plan_search(PendingSearch& search) {
     // The shard may have changed while the job was waiting.
     const auto bounds = bounds_of_(shard.key);
     if (!bounds || shard.from < bounds->start || history_.is_ambiguous(shard.key)) continue;
-    const bool is_local = shard.from >= bounds->local_start;
-    shard.below = std::min(shard.below, is_local ? bounds->next : bounds->local_start);
+    const ShardSource source = bounds->layout.source_of(shard.from);
+    const bool is_local = source != ShardSource::kTier;
+    shard.below = std::min(shard.below, is_local ? bounds->next : bounds->layout.log_start());
     shard.erased = bounds->erased;
-    const bool compacted = shard.from < bounds->dirty_from();
+    const bool compacted = source == ShardSource::kCompactedLog;
     if (shard.from >= shard.below || (compacted && parts.size() > 1)) continue;
     if (!search.shards.empty() && is_local != offloaded.empty()) {
       postponed.push_back(index);
@@ -779,7 +785,7 @@ Result<void> ShardReader::charge(const ReadRequest& request, Fetched& fetched) {
 void ShardReader::finish(const ReadRequest& request, const ShardBounds& planned, Fetched fetched,
                          Reply<ReadOutcome> reply) {
   // A bad object says nothing about this replica, and no reader may skip its records.
-  if (fetched.error && request.from < planned.local_start &&
+  if (fetched.error && planned.layout.source_of(request.from) == ShardSource::kTier &&
       fetched.error->error.code() != Errc::kTooLarge) {
     if (!fetched.entries)
       return reply(std::unexpected(tier_unavailable(fetched.error->error.message())));

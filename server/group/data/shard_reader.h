@@ -111,8 +111,8 @@ class ShardReader {
   //                      Refusal::readable_from
   // If a later record fails its checksum, the reply ends before it. Corruption halts this replica
   // (it accepts no more entries), but its other records are still served. Erased records are
-  // returned as placeholders, and searches do not see them (invariant E1). Below
-  // ShardBounds::dirty_from(), the batches may have gaps between and within them. A read of a
+  // returned as placeholders, and searches do not see them (invariant E1). Compacted
+  // batches may have gaps between and within them. A read of a
   // compacted stream may need `request.confirm_by`, and then also fails like read_when_confirmed().
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // Runs one job. After an error, the caller must discard whatever the job has counted. Fails like

@@ -22,6 +22,7 @@
 #include "server/group/group_backup_reader.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/checksums.h"
@@ -44,7 +45,7 @@ bool contradicts_log(const DataGroup& group, const TierTable& next, ShardKey key
   const Shard* const shard = group.state().find(key);
   if (shard == nullptr) return false;
   const TierTable& old = group.state().tier();
-  const auto ranges = next.ranges(key, shard->local_from());
+  const auto ranges = next.ranges(key, shard->layout().log_start());
   // Two histories that have a batch in common also have all earlier ones.
   if (!ranges.empty() && ranges.back().last_append > published_until(old)) {
     const Offset newest(ranges.back().end.value() - 1);
@@ -53,7 +54,7 @@ bool contradicts_log(const DataGroup& group, const TierTable& next, ShardKey key
   }
   // The other history may lack records of this one, for example because of a trim. No later backup
   // would copy them, since it begins where the tier ends.
-  const Offset end = next.covered_until(key, shard->local_from());
+  const Offset end = next.covered_until(key, shard->layout().log_start());
   if (end >= shard->next) return false;
   const auto time = group.history().append_time_at(key, end, footers);
   return time && *time <= published_until(next) &&
@@ -103,7 +104,7 @@ void check_and_publish(DataGroup& group, schema::PublishBundles command, Monoton
 
 bool has_offloaded_after(const ShardState& state, WallTime time) {
   return std::ranges::any_of(state.shards(), [time](const auto& each) {
-    return each.second.has_offloaded() && each.second.last_offloaded > time;
+    return each.second.layout().uses(ShardSource::kTier) && each.second.last_offloaded > time;
   });
 }
 
@@ -155,7 +156,7 @@ void read_published(DataGroup& group, std::span<const BundleRecordPtr> records,
   const auto is_retained = [&group](const schema::BundleShard& part) {
     const Shard* const shard =
         group.state().find({.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())});
-    return shard != nullptr && Offset(part.end()) > shard->stored_from();
+    return shard != nullptr && Offset(part.end()) > backed_up_from(*shard);
   };
   const auto found = std::ranges::find_if(records, [&](const BundleRecordPtr& record) {
     return wall_time(record->until_us()) > request.after &&

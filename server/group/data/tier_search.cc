@@ -68,7 +68,7 @@ TierSearch::TierSearch(const ShardState& state, std::span<const SearchRequest::P
     // Both conversions round down.
     const TimeMs latest = to_millis(shard.last_offloaded) + to_millis(shard.event_time_lead) + 1;
     cursors_.push_back(
-        {part, {.end = shard.local_start, .append_time = shard.last_offloaded}, latest});
+        {part, {.end = shard.layout().log_start(), .append_time = shard.last_offloaded}, latest});
   }
   // Otherwise each job would look up each shard in all the sublists that it has left behind.
   std::erase_if(sublists_, [&](const auto& each) { return wall_time(each->until_us()) < begin; });

@@ -16,6 +16,7 @@
 #include "server/base/env.h"
 #include "server/group/trim_cause.h"
 #include "server/state/shard/retention.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/text/units.h"
@@ -40,7 +41,7 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
   if (start == shard->next) last_trimmed = shard->last_append;
   // The exact time of an offloaded record is in the store, for which a trim does not wait. An upper
   // bound is recorded instead. Without any time, alerts would not notice that they lack records.
-  if (!last_trimmed && start < shard->local_start) {
+  if (!last_trimmed && shard->layout().source_of(start) == ShardSource::kTier) {
     const auto ranges = deps_.state.tier().ranges(key, start);
     last_trimmed = std::min(shard->last_offloaded,
                             ranges.empty() ? WallTime::max() : ranges.front().last_append);
@@ -53,7 +54,7 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
       cause.kind == TrimCause::Kind::kDiskLimit && deps_.metadata.feature_level() >= kTieringLevel;
   // The state would ignore this trim. Success would let the caller trim the next section of a moved
   // shard, and readers take all sections before a trimmed one for deleted.
-  if (evicts && shard->has_offloaded())
+  if (evicts && shard->layout().uses(ShardSource::kTier))
     return fail(Errc::kInvalidArgument, "offloaded records are never evicted");
   TRY_ASSIGN(
       id, deps_.propose(encode_trim_shard(key, start, last_trimmed.value_or(WallTime()), evicts)));
@@ -66,7 +67,7 @@ Result<LogId> Trimmer::trim(ShardKey key, Offset start, TrimCause cause,
 Result<LogId> Trimmer::offload(ShardKey key, const OffloadPoint& point) const {
   TRY(deps_.metadata.require_feature_level(kTieringLevel, "offloading"));
   if (!deps_.lease.acquire()) return fail(Errc::kUnavailable, "the store is not known to be safe");
-  return deps_.propose(encode_offload_shard(key, point.local_start, point.last_offloaded));
+  return deps_.propose(encode_offload_shard(key, point.log_start, point.last_offloaded));
 }
 
 void Trimmer::on_applied(LogId id) {

@@ -136,7 +136,7 @@ Result<std::vector<OffsetRange>> holes_of(storage::LogReader& log, ShardKey key,
                        .to = shard.start + (to - copy.stored_at)});
     }
   }
-  TRY_ASSIGN(dirty, holes_in(log, key, {.from = shard.local_from(), .to = shard.next}));
+  TRY_ASSIGN(dirty, holes_in(log, key, {.from = shard.layout().log_start(), .to = shard.next}));
   holes.insert(holes.end(), dirty.begin(), dirty.end());
   return holes;
 }

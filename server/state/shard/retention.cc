@@ -11,6 +11,7 @@
 #include "net/peer/peer_message.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 
@@ -98,7 +99,8 @@ net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view) {
 }
 
 Offset offloaded_after(WallTime cut, const Shard& shard, std::span<const TierRange> ranges) {
-  if (!shard.has_offloaded() || cut >= shard.last_offloaded) return shard.local_from();
+  if (!shard.layout().uses(ShardSource::kTier) || cut >= shard.last_offloaded)
+    return shard.layout().log_start();
   // The state knows only the last append time of a range, so one that straddles the cut is kept
   // whole (invariant E13). Finding the exact offset would make retention wait for the store.
   const auto kept = std::ranges::upper_bound(ranges, cut, {}, &TierRange::last_append);
@@ -108,15 +110,16 @@ Offset offloaded_after(WallTime cut, const Shard& shard, std::span<const TierRan
 net::ShardSize measure_with_tier(std::uint64_t retained, const SizeView& local, const Shard& shard,
                                  std::span<const TierRange> ranges) {
   net::ShardSize size = measure_shard(retained, local);
+  const Offset log_start = shard.layout().log_start();
   std::vector<net::SizeBucket> chunks;
   for (const TierRange& range : ranges) {
-    if (range.first >= shard.local_start) break;
+    if (range.first >= log_start) break;
     // Any part of the oldest range may be trimmed already, and a guess must not delete records. It
     // still counts as one byte, because an empty shard would never be cut.
     std::uint64_t bytes = chunks.empty() ? 0 : range.bytes;
     // The end of this range is still local, so it was already counted. If the size of that part is
     // unknown, the whole range is discounted.
-    if (range.end > shard.local_start)
+    if (range.end > log_start)
       bytes -= std::min(bytes, local.bytes_below(range.end).value_or(bytes));
     chunks.push_back({.last = std::min(range.last_append, shard.last_offloaded),
                       .bytes = std::max<std::uint64_t>(bytes, 1)});

@@ -38,7 +38,7 @@ struct RetentionView {
 
 // The arguments of OffloadShard.
 struct OffloadPoint {
-  Offset local_start;
+  Offset log_start;
   WallTime last_offloaded{};
 };
 
@@ -67,7 +67,8 @@ struct SizeView {
 [[nodiscard]] net::ShardSize measure_shard(std::uint64_t retained, const SizeView& view);
 
 // Returns the first offset that remains of the offloaded records if those appended up to `cut` are
-// deleted in whole ranges; local_from() if none remain. `ranges` are those from the shard's start.
+// deleted in whole ranges; the log's start if none remain. `ranges` are those from the shard's
+// start.
 [[nodiscard]] Offset offloaded_after(WallTime cut, const Shard& shard,
                                      std::span<const TierRange> ranges);
 

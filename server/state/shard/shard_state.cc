@@ -29,6 +29,7 @@
 #include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/checksums.h"
@@ -271,7 +272,7 @@ void ShardState::trim(const schema::TrimShard& body) {
   // It was proposed before the stream became compacted, or recovered metadata has forgotten
   // that.
   if (shard.compaction || net::is_compacted_log(found->first)) return;
-  if (body.evicts() && shard.has_offloaded()) return;
+  if (body.evicts() && shard.layout().uses(ShardSource::kTier)) return;
   if (Offset(body.start()) > shard.start) {
     shard.last_trimmed = wall_time(body.last_trimmed_us());
   }
@@ -299,8 +300,8 @@ Result<void> ShardState::check_publish(const schema::PublishBundles& body) const
 
 Offset ShardState::offloadable_until(ShardKey key) const {
   const Shard& shard = shards_.at(key);
-  if (shard.compaction || net::is_compacted_log(key)) return shard.local_from();
-  return std::min(tier_.intact_until(key, shard.local_from()), shard.next);
+  if (shard.compaction || net::is_compacted_log(key)) return shard.layout().log_start();
+  return std::min(tier_.intact_until(key, shard.layout().log_start()), shard.next);
 }
 
 void ShardState::offload(const schema::OffloadShard& body) {
@@ -309,7 +310,8 @@ void ShardState::offload(const schema::OffloadShard& body) {
   Shard& shard = found->second;
   const Offset local_start(body.local_start());
   // The offset is not clamped, because the append time would then belong to another record.
-  if (local_start <= shard.local_from() || local_start > offloadable_until(found->first)) return;
+  if (local_start <= shard.layout().log_start() || local_start > offloadable_until(found->first))
+    return;
   shard.local_start = local_start;
   shard.last_offloaded = wall_time(body.last_offloaded_us());
   changed_shards_.insert(found->first);
@@ -360,11 +362,11 @@ void ShardState::begin_compaction(const schema::BeginCompaction& body) {
   Shard& shard = found->second;
   // A compaction reads only the log. Recovered metadata may have forgotten that the stream is
   // tiered.
-  if (shard.has_offloaded()) return;
+  if (shard.layout().uses(ShardSource::kTier)) return;
   const ShardKey log_key = net::compacted_log_of(found->first);
   const Shard* const log = find(log_key);
   const CompactedRange range = decode_compacted_range(body.run());
-  const bool fits = range.below > shard.start && range.below >= shard.stored_from() &&
+  const bool fits = range.below > shard.start && range.below >= shard.layout().log_start() &&
                     range.below <= shard.next &&
                     range.stored_at == (log == nullptr ? Offset() : log->next);
   if (!fits || shard.successor || (shard.compaction && shard.compaction->next)) return;

@@ -8,7 +8,6 @@
 // Moving a shard to another group seals its section, which closes it to appends, and starts a new
 // one. The old group applies SealShard, and the new one TakeShard.
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -32,6 +31,7 @@
 #include "server/state/shard/dropped_shards.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/offset_set.h"
 #include "storage/node/state_store.h"
@@ -110,20 +110,20 @@ struct Shard {
   Offset local_start{};
   WallTime last_offloaded{};
 
-  // The first offset that is stored under this shard's own key, in the log or in the tier. The
-  // earlier ones are in its compacted log.
-  [[nodiscard]] Offset stored_from() const {
-    return compaction ? compaction->current.below : start;
-  }
-  // The first of those offsets that the log has.
-  [[nodiscard]] Offset local_from() const { return std::max(stored_from(), local_start); }
-  [[nodiscard]] bool has_offloaded() const { return local_start > start; }
+  // Combines `start`, `local_start`, `compaction` and `next`, so that no caller has to.
+  [[nodiscard]] ShardLayout layout() const { return ShardLayout(*this); }
   friend bool operator==(const Shard&, const Shard&) = default;
 };
 
 // Returns the offset from which the log must keep a shard. `shard` is null if it was dropped.
 [[nodiscard]] inline Offset first_needed(const Shard* shard) {
-  return shard == nullptr ? Offset(UINT64_MAX) : shard->local_from();
+  return shard == nullptr ? Offset(UINT64_MAX) : shard->layout().log_start();
+}
+
+// Returns the offset from which a backup has the shard's own batches. It has the earlier records as
+// chunks of the compacted log.
+[[nodiscard]] inline Offset backed_up_from(const Shard& shard) {
+  return shard.layout().range_of(ShardSource::kCompactedLog).to;
 }
 
 // Each encode function returns a command as the payload of a log entry, for the caller to propose.
@@ -239,8 +239,8 @@ class ShardState final : public StateMachine {
   // version, kTooLarge at TierTable::kRangesMax, and kInvalidArgument if it is malformed, leaves
   // out offloaded records, or has records that their shard has yet to get.
   [[nodiscard]] Result<void> check_publish(const schema::PublishBundles& body) const;
-  // Returns the highest `local_start` that the open shard `key` can get now; local_from() if none
-  // of its local records can be offloaded.
+  // Returns the highest `local_start` that the open shard `key` can get now; its log's start if
+  // none of its local records can be offloaded.
   [[nodiscard]] Offset offloadable_until(ShardKey key) const;
   // Forced recoveries from a lost quorum are numbered, and each may lose a seal. Returns the number
   // of the last recovery after which the group has compared its sections with the cluster metadata

@@ -22,6 +22,7 @@
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/record_age_tracker.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/offset_set.h"
@@ -255,9 +256,6 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   if (!parse_proto(record, bytes)) {
     return fail(Errc::kCorrupt, "a shard's record cannot be read");
   }
-  if (record.start() > record.next() || record.local_start() > record.next()) {
-    return fail(Errc::kCorrupt, "a shard's record begins after its end");
-  }
   if (record.has_evicted_producer() && record.evicted_producer() < 0) {
     return fail(Errc::kCorrupt, "a shard's record names a negative producer");
   }
@@ -285,8 +283,8 @@ Result<void> decode_shard_record(std::string_view bytes, Shard& shard) {
   shard.announced = decode_announced(record.announced());
   if (record.has_successor()) shard.successor = decode_section(record.successor());
   if (record.has_compaction()) shard.compaction = decode_compaction(record.compaction());
-  if (shard.stored_from() < shard.start || shard.stored_from() > shard.next) {
-    return fail(Errc::kCorrupt, "a shard's record has an invalid compacted range");
+  if (!ShardLayout::is_valid(shard)) {
+    return fail(Errc::kCorrupt, "a shard's record has inconsistent offset ranges");
   }
   return {};
 }

@@ -126,7 +126,7 @@ class TierYear : public testing::Test, public NodeObserver {
       for (const auto& [key, shard] : hosted->data()->state().shards()) {
         EXPECT_GT(shard.next, Offset()) << "the records must reach all shards";
         sum.retained += shard.next - shard.start;
-        sum.local += shard.next - shard.local_from();
+        sum.local += shard.next - shard.layout().log_start();
       }
     }
     return sum;

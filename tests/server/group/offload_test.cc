@@ -31,6 +31,7 @@
 #include "server/group/tier_cache.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
+#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/checksums.h"
 #include "storage/format/feature_level.h"
@@ -212,7 +213,7 @@ TEST_F(OffloadTest, RecordsLeaveOnlyIfTheyWereOldAtAPublication) {
   set({.local_retention_ms = 30'000});
   append_and_publish(100);
   clients->advance(kMinute);
-  EXPECT_FALSE(shard().has_offloaded());
+  EXPECT_FALSE(shard().layout().uses(ShardSource::kTier));
   EXPECT_EQ(health.checks, 0);
   append_and_publish(5);
   append(2);
@@ -261,7 +262,7 @@ TEST_F(OffloadTest, RecordsAgeAfterAClockWasAhead) {
   append_and_publish(100);
   append(1);
   clients->advance(kMinute);
-  EXPECT_FALSE(shard().has_offloaded());
+  EXPECT_FALSE(shard().layout().uses(ShardSource::kTier));
   append_and_publish(100);
   append(1);
   EXPECT_EQ(shard().local_start, Offset(101));
@@ -331,7 +332,7 @@ TEST_F(OffloadTest, HorizonOfAnOffloadSparesOlderRecordsBelowTheirMinimumAge) {
   const ShardKey young = append_evictable(200, kMinute);
   append_and_publish(60);
   exceed_limit(8);
-  EXPECT_TRUE(shard().has_offloaded());
+  EXPECT_TRUE(shard().layout().uses(ShardSource::kTier));
   EXPECT_EQ(start_of(young), Offset(0));
   // Once they are old enough, only the excess is evicted, and not all below the earlier horizon.
   clients->advance(kMinute);
@@ -360,7 +361,7 @@ TEST_F(OffloadTest, OlderRecordsAreEvictedOnlyIfOffloadingIsNotEnough) {
   const ShardKey older = append_evictable(100, Duration::zero());
   append_and_publish(200);
   exceed_limit(10);
-  EXPECT_TRUE(shard().has_offloaded());
+  EXPECT_TRUE(shard().layout().uses(ShardSource::kTier));
   EXPECT_LT(shard().local_start, Offset(200));
   EXPECT_EQ(start_of(older), Offset(0));
   exceed_limit(4);
@@ -378,7 +379,7 @@ TEST_F(OffloadTest, EvictionWaitsForTheStoreOnlyBriefly) {
   EXPECT_EQ(start_of(older), Offset(0));
   clients->advance(Evictor::kOffloadPatience);
   EXPECT_GT(start_of(older), Offset(75));
-  EXPECT_FALSE(shard().has_offloaded());
+  EXPECT_FALSE(shard().layout().uses(ShardSource::kTier));
 }
 
 TEST_F(OffloadTest, BriefLagOfAnotherGroupDoesNotRestartTheWait) {
@@ -407,7 +408,7 @@ TEST_F(OffloadTest, StalledOffloadResumesAlthoughNothingIsEvictable) {
   health.is_safe = false;
   exceed_limit();
   clients->advance(2 * Evictor::kOffloadPatience);
-  EXPECT_FALSE(shard().has_offloaded());
+  EXPECT_FALSE(shard().layout().uses(ShardSource::kTier));
   health.is_safe = true;
   clients->advance(kSettle);
   EXPECT_GT(shard().local_start, Offset(75));
@@ -441,7 +442,7 @@ TEST_F(OffloadTest, OnlyTheLeadersAccessToTheStoreDecidesWhetherAFollowerEvicts)
     health.cut_off = {leader_is_cut_off ? leader() : follower};
     exceed_limit(10, follower);
     clients->advance(2 * Evictor::kOffloadPatience);
-    EXPECT_EQ(shard().has_offloaded(), !leader_is_cut_off);
+    EXPECT_EQ(shard().layout().uses(ShardSource::kTier), !leader_is_cut_off);
     EXPECT_EQ(start_of(older) > Offset(0), leader_is_cut_off);
   }
 }
@@ -452,7 +453,7 @@ TEST_F(OffloadTest, DiskLimitSparesAStreamThatStaysLocalForever) {
   append_and_publish(100);
   set({.evict_after_ms = 0, .local_retention_ms = -1});
   exceed_limit();
-  EXPECT_EQ(shard().local_from(), Offset(0));
+  EXPECT_EQ(shard().layout().log_start(), Offset(0));
 }
 
 TEST_F(OffloadTest, FullDisksTakeALargePublicationWhileProducersRetry) {

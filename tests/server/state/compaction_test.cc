@@ -226,12 +226,12 @@ class CompactionStateTest : public ::testing::Test {
 TEST_F(CompactionStateTest, EndsOnlyAfterWholeRangeIsCopied) {
   begin();
   command(encode_end_compaction(kShard, Offset()));
-  EXPECT_EQ(shard().stored_from(), Offset(0));
+  EXPECT_EQ(shard().layout().log_start(), Offset(0));
   copy();
   command(encode_end_compaction(kShard, Offset(1)));
-  EXPECT_EQ(shard().stored_from(), Offset(0));
+  EXPECT_EQ(shard().layout().log_start(), Offset(0));
   command(encode_end_compaction(kShard, Offset()));
-  EXPECT_EQ(shard().stored_from(), Offset(5));
+  EXPECT_EQ(shard().layout().log_start(), Offset(5));
   EXPECT_EQ(shard().start, Offset(0));
   EXPECT_EQ(shard().compaction.value_or(CompactionState()).current.records, 3U);
   EXPECT_EQ(state_.newest_batch(), now_);
