@@ -58,7 +58,12 @@ lignum_library(lignum_group
     group/data/log_maintenance.cc
     group/data/offload_lease.cc
     group/data/retention_manager.cc
-    group/data/shard_history.cc
+    group/data/append_queue.cc
+    group/data/closed_time_proposer.cc
+    group/data/long_polls.cc
+    group/data/shard_searcher.cc
+    group/data/shard_store.cc
+    group/replica_replies.cc
     group/data/shard_mover.cc
     group/data/shard_reader.cc
     group/data/tail_pacer.cc

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "raft/base/buggify.h"
+#include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
@@ -42,8 +43,9 @@ void FooterLoader::resume(Loop loop, storage::FooterSet footers) const {
   constexpr Duration kSlice = 5 * kMillisecond;
   const MonotonicTime deadline = env_.now().monotonic + kSlice;
   while (loop.next < loop.count) {
-    loop.step(loop.next, footers);
-    if (footers.incomplete()) break;
+    const storage::Lookup<void> done = loop.step(loop.next, footers);
+    CHECK(done.has_value() != footers.incomplete());
+    if (!done) break;
     footers.shrink();
     if (++loop.next == loop.count) break;
     if (env_.now().monotonic >= deadline || buggify(Buggify::kServerShortSlice)) break;

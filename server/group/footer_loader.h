@@ -25,8 +25,9 @@ namespace lignum::server {
 class FooterLoader {
  public:
   using Loaded = std::move_only_function<void(Result<storage::FooterSet>)>;
-  // A step must have no effect if it leaves `footers` incomplete, because it is then repeated.
-  using Step = std::move_only_function<void(std::size_t index, storage::FooterSet& footers)>;
+  // A step that fails must have no effect, because it is then repeated.
+  using Step = std::move_only_function<storage::Lookup<void>(std::size_t index,
+                                                             storage::FooterSet& footers)>;
 
   FooterLoader(const Replica& replica, Env& env) : replica_(replica), env_(env) {}
 

@@ -13,7 +13,6 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
-#include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/format/checksums.h"
@@ -36,10 +35,6 @@ void Group::start(Task settled) {
 
 void Group::settle() {
   if (settled_) std::exchange(settled_, nullptr)();
-}
-
-Refusal Group::not_admitting() const {
-  return {.error = replica_.refusal(), .leader = replica_.other_leader()};
 }
 
 Result<LogId> Group::propose_entry(Payload command, WallTime min_append_time) {

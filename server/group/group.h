@@ -19,6 +19,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/base/state_machine.h"
 #include "server/group/group_backup_reader.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 
@@ -87,9 +88,7 @@ class Group : public ReplicaOwner {
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   // Calls the callback that start() was given, unless it was called already.
   void settle();
-  // The refusal for requests while the replica does not accept proposals, for example as a
-  // follower.
-  [[nodiscard]] Refusal not_admitting() const;
+  [[nodiscard]] Refusal not_admitting() const { return server::not_admitting(replica_); }
   // Proposes a command. The caller must have checked that the log has space. Fails like
   // Replica::propose.
   Result<LogId> propose_entry(Payload command, WallTime min_append_time = WallTime());

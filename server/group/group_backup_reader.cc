@@ -24,7 +24,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/group/data/shard_reader.h"
+#include "server/group/data/closed_time_proposer.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
@@ -217,11 +217,12 @@ void GroupBackupReader::commit(Entry entry, WallTime earliest, MonotonicTime dea
 
 void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBatches> reply,
                               storage::FooterSet footers) {
-  const Index first = replica_.log().index_at(request.after, footers);
-  if (footers.incomplete()) {
+  const auto found = footers.checked(replica_.log().index_at(request.after, footers));
+  if (!found) {
     return footer_loader_.retry(std::move(footers), std::move(reply),
                                 std::bind_front(&GroupBackupReader::fetch, this, request));
   }
+  const Index first = *found;
   const Index to = replica_.applied().index;
   if (first > to) return finish(request, {}, to, std::move(reply));
   using Items = Result<std::vector<storage::RetainedItem>>;
@@ -271,6 +272,7 @@ void GroupBackupReader::finish(const GroupBatchesRequest& request,
         shards_->find(header.shard)->layout().source_of(header.base_offset) != ShardSource::kTier)
       found.batches.push_back(std::move(item.entry));
   }
+  // As in ShardStore::open(). A backup reads the log of a whole group, and so opens no shard.
   const auto ambiguous = std::ranges::find_if(found.batches, [this](const Entry& batch) {
     return replica_.log().reuses_offsets(batch.header.shard);
   });

@@ -15,7 +15,6 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/format/offset_set.h"
-#include "storage/log/log.h"
 #include "storage/log/log_reader.h"
 
 namespace lignum::server {

@@ -33,7 +33,7 @@
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
 #include "server/group/data/shard_change_notifier.h"
-#include "server/group/data/shard_history.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/service/authorization.h"
@@ -144,7 +144,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   };
 
   // Returns nothing if the shard must be declined. Names its group in `result` if that is another.
-  std::optional<OpenSection> find(const DataGroup& group, const wire::BulkShard& shard,
+  std::optional<OpenSection> find(DataGroup& group, const wire::BulkShard& shard,
                                   wire::BulkResult& result) const {
     const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
     const net::StreamRoute* const stream = table_->find(key);
@@ -156,17 +156,16 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       return std::nullopt;
     }
     const ShardKey stored = net::stored_key(key, newest.number);
-    const Shard* const state = group.state().find(stored);
-    if (state == nullptr || state->successor) return std::nullopt;
-    // The single request refuses such a shard, even at its end.
-    if (group.history().is_ambiguous(stored)) return std::nullopt;
+    const auto view = group.store().open(stored);
+    if (!view || view->state().successor) return std::nullopt;
+    const Shard* const state = &view->state();
     return OpenSection{
         .stored = stored, .state = state, .compacted = state->compaction || is_compacted(*stream)};
   }
 
   // Gives the shards of a scan the form of a bulk read. Most of them are idle, and are left out,
   // because their messages would cost more than the search of the others.
-  void list_scanned_shards(const DataGroup& group) {
+  void list_scanned_shards(DataGroup& group) {
     const wire::BulkScan& scan = request_.scan();
     wire::BulkShard shard;
     wire::BulkResult unused;
@@ -182,16 +181,17 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void find_offsets(DataGroup& group) {
     list_scanned_shards(group);
-    group.footer_loader().for_each(
-        static_cast<std::size_t>(request_.shards_size()),
-        [this, &group](std::size_t index, storage::FooterSet& footers) {
-          add_offsets(group, static_cast<int>(index), footers);
-        },
+    group.store().find_many(
+        {.count = static_cast<std::size_t>(request_.shards_size()),
+         .request = [this,
+                     &group](std::size_t i) { return offsets_request(group, static_cast<int>(i)); },
+         .found = [this](std::size_t i,
+                         const OffsetsOutcome& found) { add_offsets(static_cast<int>(i), found); },
+         .account = call_.account.name},
         [self = shared_from_this(), &group](const Result<void>& outcome) {
           if (!outcome) return self->respond_(failure(outcome.error()));
           self->request_.has_scan() ? self->begin_reads(group) : self->finish();
-        },
-        call_.account.name);
+        });
   }
 
   // The start of a shard that has moved may lie in another group, and a shard whose timestamps were
@@ -211,33 +211,28 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
     return (state.next == Offset() || is_older) && state.announced.groups.empty();
   }
 
-  void add_offsets(const DataGroup& group, int index, storage::FooterSet& footers) {
+  // Returns nothing if the shard must be declined.
+  std::optional<OffsetsRequest> offsets_request(DataGroup& group, int index) {
     const wire::OffsetsRequest& wanted = request_.offsets();
-    wire::BulkResult& result = *reply_.mutable_results(index);
-    const auto section = find(group, request_.shards(index), result);
-    if (!section || !can_locate(*section)) return;
+    const auto section = find(group, request_.shards(index), *reply_.mutable_results(index));
+    if (!section || !can_locate(*section)) return std::nullopt;
+    // The offsets of a compacted shard do not tell its number of records.
+    if (section->state->compaction && wanted.with_bytes()) return std::nullopt;
     OffsetsRequest request{.shard = section->stored, .with_bytes = wanted.with_bytes()};
     if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
     if (request_.scan().has_at_us()) request.at = wall_time(request_.scan().at_us());
-    // The offsets of a compacted shard do not tell its number of records.
-    if (section->state->compaction &&
-        (request.with_bytes || DataGroup::finds_compacted(*section->state, request))) {
-      return;
-    }
-    // The lookups run one after the other, so they must not wait for the store.
-    if (ShardHistory::finds_offloaded(*section->state, request)) return;
-    const OffsetsOutcome outcome = group.offsets_now(*section->state, request, footers);
-    if (footers.incomplete()) return;
-    // As in add_next_time().
-    footers = {};
-    if (group.may_be_early(request, outcome)) return;
+    return request;
+  }
+
+  void add_offsets(int index, const OffsetsOutcome& outcome) {
+    wire::BulkResult& result = *reply_.mutable_results(index);
     encode_offsets(
         outcome, context_.router.now().wall,
         request_.has_scan() ? *result.mutable_scan_offsets() : *result.mutable_offsets());
     if (!request_.has_scan()) return;
     // From here on, a scan is a bulk read of these offsets.
-    const Offset from =
-        request.at ? outcome.offset.value_or(outcome.bounds.next) : outcome.bounds.start;
+    const Offset from = request_.scan().has_at_us() ? outcome.offset.value_or(outcome.bounds.next)
+                                                    : outcome.bounds.start;
     wire::BulkShard& shard = *call_.request.mutable_bulk()->mutable_shards(index);
     shard.set_from_offset(from.value());
     shard.set_below_offset(outcome.bounds.next.value());
@@ -289,10 +284,10 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       if (--open_tasks_ > 0 || !collect_wave()) return;
     }
     if (net::is_count(request_.read())) return finish();
-    group.footer_loader().for_each(
+    group.store().footer_loader().for_each(
         unread_.size(),
         [this, &group](std::size_t index, storage::FooterSet& footers) {
-          add_next_time(group, index, footers);
+          return add_next_time(group, index, footers);
         },
         [self = shared_from_this()](const Result<void>& outcome) {
           if (!outcome) return self->respond_(failure(outcome.error()));
@@ -429,22 +424,24 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   }
 
   // With the time of its next batch, the client can merge a shard without holding that batch.
-  void add_next_time(DataGroup& group, std::size_t index, storage::FooterSet& footers) {
+  storage::Lookup<void> add_next_time(DataGroup& group, std::size_t index,
+                                      storage::FooterSet& footers) {
     const Unread& unread = unread_[index];
     const wire::BulkShard& shard = request_.shards(unread.index);
     wire::BulkResult& result = *reply_.mutable_results(unread.index);
     const bool wanted = result.has_read() ? result.read().next_offset() < result.read().watermark()
                                           : result.postponed() && !shard.knows_next_time();
-    if (!wanted || (call_.closed && *call_.closed)) return;
+    if (!wanted || (call_.closed && *call_.closed)) return {};
     const Offset next(result.has_read() ? result.read().next_offset() : shard.from_offset());
-    const Shard* const state = group.state().find(unread.stored);
-    if (state == nullptr || next >= state->next) return;
-    const auto time = group.history().append_time_at(unread.stored, next, footers);
+    const auto view = group.store().open(unread.stored);
+    if (!view || next >= view->state().next) return {};
+    TRY_ASSIGN(time, view->append_time_at(next, footers));
     // Footers are charged to no account, so the request must not hold one while it awaits the next.
-    if (!footers.incomplete()) footers = {};
+    footers = {};
     if (time) result.set_next_time_us(to_micros(*time));
     // That batch may be newer than the request, and follow an announcement of more shards.
-    result.set_stream_shards(static_cast<std::uint32_t>(state->announced.groups.size()));
+    result.set_stream_shards(static_cast<std::uint32_t>(view->state().announced.groups.size()));
+    return {};
   }
 
   // True if the client of a scan needs to know nothing about the shard (BulkReply.scanned).

@@ -261,7 +261,7 @@ void describe_shards(const Router& router, GroupId id, const std::vector<Pending
             describe_refused(found.error(), *status, *description);
             continue;
           }
-          const auto outcome = (*found)->shard_status(stored);
+          const auto outcome = (*found)->store().status(stored);
           // A refusal makes the client retry until its deadline, but a dropped shard stays closed.
           if (!outcome && outcome.error().error.code() != Errc::kNotFound)
             description->note_refusal(status->shard(), outcome.error());

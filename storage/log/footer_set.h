@@ -3,6 +3,7 @@
 // Lets a reactor look up batches in sealed segments without reading a file.
 
 #include <cstdint>
+#include <expected>
 #include <map>
 #include <memory>
 #include <utility>
@@ -15,6 +16,11 @@ class FooterCache;
 class Segment;
 class SegmentIndex;
 
+// The failure of a lookup that must be repeated after FooterSet::load().
+struct NeedsFooter {};
+template <class T>
+using Lookup = std::expected<T, NeedsFooter>;
+
 // The footers that one operation has loaded from one log.
 //
 // A lookup that needs a footer which is neither in this set nor in the log's cache makes the set
@@ -24,6 +30,12 @@ class SegmentIndex;
 class FooterSet {
  public:
   [[nodiscard]] bool incomplete() const { return missing_ != nullptr; }
+  // Returns `result`, unless the lookups that computed it have made the set incomplete.
+  template <class T>
+  [[nodiscard]] Lookup<T> checked(T result) const {
+    if (incomplete()) return std::unexpected(NeedsFooter{});
+    return result;
+  }
   // Reads the first footer that was missing. The set must be incomplete. If the read fails, later
   // lookups treat that footer as unreadable.
   void load();

@@ -70,7 +70,7 @@ lignum_test(server_shard_matrix_tests
   LIBRARIES lignum_service lignum_client lignum_peer lignum_restore lignum_sim fmt::fmt
   LABELS server)
 lignum_test(server_compaction_tests
-  SOURCES state/compaction_test.cc group/compacted_log_reader_test.cc
+  SOURCES state/compaction_test.cc group/append_queue_test.cc group/compacted_log_reader_test.cc
   LIBRARIES lignum_group
   LABELS unit)
 lignum_test(server_eviction_tests

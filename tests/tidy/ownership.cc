@@ -48,7 +48,8 @@ std::string_view branch_of(std::string_view path, std::string_view other) {
 Findings check_primitives(const Tree& tree) {
   const Names words = {"std::from_chars", "ParseFromArray",     "curl_easy_init",
                        "std::thread",     "std::jthread",       "log.find_time",
-                       "log().find_time", "log.append_time_at", "log().append_time_at"};
+                       "log().find_time", "log.append_time_at", "log().append_time_at",
+                       "local_start"};
   std::map<NamePair, Finding> found;
   for (const auto& [path, text] : tree.files()) {
     for (const std::string_view word : words) {

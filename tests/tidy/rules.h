@@ -29,7 +29,7 @@ Findings check_layers(const Tree& tree);
 Findings check_adapters(const Tree& tree);
 
 // Numbers and messages are parsed, and threads and HTTP transfers are started, only in the files of
-// primitive_users.txt. Append times are looked up through ShardHistory, which knows of the tier.
+// primitive_users.txt. Append times are looked up through ShardStore, which knows of the tier.
 Findings check_primitives(const Tree& tree);
 
 // No two sibling directories include each other, except those of directory_cycles.txt.

@@ -27,6 +27,7 @@
 #include "server/group/compaction_queue.h"
 #include "server/group/data/compaction_job.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
 #include "server/state/meta/compaction_config.h"
@@ -34,6 +35,7 @@
 #include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"
+#include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log_reader.h"
 
@@ -166,14 +168,14 @@ std::optional<MonotonicTime> Compactor::start_attempt(const Now& now, storage::F
     // The shards take turns, so that one that is always due, or always fails, starves no other.
     auto next = due_.upper_bound(last_started_);
     if (next == due_.end()) next = due_.begin();
-    AttemptPtr planned = plan(*next, now, footers);
-    if (footers.incomplete()) {
+    auto planned = plan(*next, now, footers);
+    if (!planned) {
       start_when_loaded(std::move(footers));
       return std::nullopt;
     }
     footers.shrink();
     last_started_ = due_.extract(next).value();
-    attempt_ = std::move(planned);
+    attempt_ = *std::move(planned);
   }
   if (attempt_ == nullptr) {
     queue.release(deps_.replica.group());
@@ -192,7 +194,7 @@ void Compactor::start_when_loaded(storage::FooterSet footers) {
     const auto wake_at = start_attempt(deps_.env.now(), *std::move(loaded));
     if (wake_at) deps_.replica.wake_by(*wake_at);
   };
-  footer_loader_.load(std::move(footers), lifetime_.guard(resume));
+  deps_.store.footer_loader().load(std::move(footers), lifetime_.guard(resume));
 }
 
 void Compactor::end() {
@@ -239,12 +241,13 @@ void Compactor::check_shards() {
   last_checked_ = next == shards.end() ? std::nullopt : std::optional(keys.back());
   checking_ = true;
   const std::size_t count = keys.size();
-  footer_loader_.for_each(
+  deps_.store.footer_loader().for_each(
       count,
-      [this, table, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
-        const Shard* const shard = deps_.state.find(keys[index]);
-        if (shard == nullptr || !deps_.replica.admitting()) return;
-        check_shard(*table, keys[index], *shard, footers);
+      [this, table, keys = std::move(keys)](std::size_t index,
+                                            storage::FooterSet& footers) -> storage::Lookup<void> {
+        const auto shard = deps_.store.open(keys[index]);
+        if (!shard || !deps_.replica.admitting()) return {};
+        return check_shard(*table, *shard, footers);
       },
       lifetime_.guard([this](const Result<void>& /*outcome*/) {
         checking_ = false;
@@ -252,38 +255,43 @@ void Compactor::check_shards() {
       }));
 }
 
-void Compactor::check_shard(const net::RoutingTable& table, ShardKey key, const Shard& shard,
-                            storage::FooterSet& footers) {
+storage::Lookup<void> Compactor::check_shard(const net::RoutingTable& table, const ShardView& view,
+                                             storage::FooterSet& footers) {
+  const ShardKey key = view.key();
+  const Shard& shard = view.state();
   if (net::is_compacted_log(key)) {
     // It may have been opened while its stream was being deleted.
     if (table.is_purged(key.stream)) deps_.reconcile();
-    return;
+    return {};
   }
   const auto config = config_to_compact(table, key, shard);
   // A compaction reads only the log, so its copy would lack offloaded records (invariant E10).
-  if (!config || shard.layout().uses(ShardSource::kTier)) return;
+  if (!config || shard.layout().uses(ShardSource::kTier)) return {};
   // No command cancels a compaction, and no other can begin before it ends. One that has begun is
   // therefore finished, whether or not the shard is still due.
   if (const CompactedRange* const range = range_in_progress(&shard)) {
     (deps_.state.compaction_position(key) == range->below ? copied_ : due_).insert(key);
-  } else if (due_range(key, shard, *config, deps_.env.now(), footers) && !footers.incomplete()) {
-    due_.insert(key);
+  } else {
+    TRY_ASSIGN(below, due_range(view, *config, deps_.env.now(), footers));
+    if (below) due_.insert(key);
   }
-  if (footers.incomplete()) return;
   dirty_bytes_so_far_ += deps_.replica.log().estimate_bytes_below(key, shard.next);
+  return {};
 }
 
-Offset Compactor::first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
-                                const Now& now, storage::FooterSet& footers) const {
-  if (age_ms == 0 || shard.layout().log_start() == shard.next) return shard.next;
+storage::Lookup<Offset> Compactor::first_younger(const ShardView& view, std::int64_t age_ms,
+                                                 const Now& now,
+                                                 storage::FooterSet& footers) const {
+  const OffsetRange dirty = view.layout().range_of(ShardSource::kLog);
+  if (age_ms == 0 || dirty.from == dirty.to) return dirty.to;
   const std::optional<WallTime> until = deps_.ages.appended_before(age_ms, now);
-  // Records of unknown age count as young, here and after a failed lookup below. The minimum lag
-  // promises consumers that they see every value for that long.
-  if (!until) return shard.layout().log_start();
-  if (*until >= shard.last_append) return shard.next;
-  const auto first = deps_.reader.history().find_time(key, *until + Duration(1), footers);
-  return std::clamp(first.value_or(shard.layout().log_start()), shard.layout().log_start(),
-                    shard.next);
+  // Records of unknown age count as young. The minimum lag promises consumers that they see every
+  // value for that long.
+  if (!until) return dirty.from;
+  if (*until >= view.state().last_append) return dirty.to;
+  TRY_ASSIGN(first, view.first_after(*until, footers));
+  // The last record is younger, so a lookup that finds none has failed.
+  return first == dirty.to ? dirty.from : std::max(first, dirty.from);
 }
 
 Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig& config,
@@ -297,11 +305,14 @@ Offset Compactor::expired_tombstones(const Shard& shard, const CompactionConfig&
   return shard.compaction->tombstones_expired_by(expired.value_or(WallTime::min()));
 }
 
-std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
-                                           const CompactionConfig& config, const Now& now,
-                                           storage::FooterSet& footers) const {
+storage::Lookup<std::optional<Offset>> Compactor::due_range(const ShardView& view,
+                                                            const CompactionConfig& config,
+                                                            const Now& now,
+                                                            storage::FooterSet& footers) const {
+  const ShardKey key = view.key();
+  const Shard& shard = view.state();
   const Offset dirty_from = shard.layout().log_start();
-  const Offset below = first_younger(key, shard, config.lag_min_ms, now, footers);
+  TRY_ASSIGN(below, first_younger(view, config.lag_min_ms, now, footers));
   // Each compaction rewrites the whole shard, so age causes at most one per maximum lag. Otherwise
   // the records that were too young for one compaction would be overdue right after it.
   const bool max_lag_elapsed =
@@ -313,9 +324,9 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
     return below;
   }
   if (below == dirty_from) return std::nullopt;
-  if ((max_lag_elapsed || shortened_.contains(key)) &&
-      first_younger(key, shard, config.lag_max_ms, now, footers) > dirty_from) {
-    return below;
+  if (max_lag_elapsed || shortened_.contains(key)) {
+    TRY_ASSIGN(overdue_below, first_younger(view, config.lag_max_ms, now, footers));
+    if (overdue_below > dirty_from) return below;
   }
 
   const storage::LogReader& log = deps_.replica.log();
@@ -327,16 +338,17 @@ std::optional<Offset> Compactor::due_range(ShardKey key, const Shard& shard,
   if (static_cast<double>(dirty) < config.dirty_ratio * static_cast<double>(dirty + clean)) {
     return std::nullopt;
   }
-  const bool enough = dirty >= config.dirty_bytes_min ||
-                      first_younger(key, shard, config.dirty_ms, now, footers) > dirty_from;
-  return enough ? std::optional(below) : std::nullopt;
+  if (dirty >= config.dirty_bytes_min) return below;
+  TRY_ASSIGN(waited_below, first_younger(view, config.dirty_ms, now, footers));
+  return waited_below > dirty_from ? std::optional(below) : std::nullopt;
 }
 
-Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now,
-                                      storage::FooterSet& footers) const {
-  const Shard* const shard = deps_.state.find(key);
+storage::Lookup<Compactor::AttemptPtr> Compactor::plan(ShardKey key, const Now& now,
+                                                       storage::FooterSet& footers) const {
+  const auto view = deps_.store.open(key);
   const auto table = deps_.router.table();
-  if (shard == nullptr || table == nullptr) return nullptr;
+  if (!view || table == nullptr) return nullptr;
+  const Shard* const shard = &view->state();
   const auto config = config_to_compact(*table, key, *shard);
   if (!config) return nullptr;
   CompactionJob::Options options{
@@ -351,7 +363,7 @@ Compactor::AttemptPtr Compactor::plan(ShardKey key, const Now& now,
     options.range = *range;
     options.keys_max.reset();
   } else {
-    const std::optional<Offset> below = due_range(key, *shard, *config, now, footers);
+    TRY_ASSIGN(below, due_range(*view, *config, now, footers));
     if (!below) return nullptr;
     const Shard* const log = deps_.state.find(net::compacted_log_of(key));
     options.range = {

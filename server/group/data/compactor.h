@@ -24,7 +24,7 @@
 #include "server/base/env.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_reader.h"
-#include "server/group/footer_loader.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/node_resources.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
@@ -67,6 +67,7 @@ class Compactor {
     const Router& router;
     NodeResources& resources;
     const ShardState& state;
+    ShardStore& store;
     ShardReader& reader;
     const AgeTracker& ages;
     std::function<Result<LogId>(Payload, EntryUse)> propose;
@@ -95,20 +96,24 @@ class Compactor {
   using AttemptPtr = std::shared_ptr<Attempt>;
 
   void check_shards();
-  void check_shard(const net::RoutingTable& table, ShardKey key, const Shard& shard,
-                   storage::FooterSet& footers);
+  [[nodiscard]] storage::Lookup<void> check_shard(const net::RoutingTable& table,
+                                                  const ShardView& view,
+                                                  storage::FooterSet& footers);
   // Returns the end of the range to compact, or nullopt if no compaction is due.
-  [[nodiscard]] std::optional<Offset> due_range(ShardKey key, const Shard& shard,
-                                                const CompactionConfig& config, const Now& now,
-                                                storage::FooterSet& footers) const;
+  [[nodiscard]] storage::Lookup<std::optional<Offset>> due_range(const ShardView& view,
+                                                                 const CompactionConfig& config,
+                                                                 const Now& now,
+                                                                 storage::FooterSet& footers) const;
   // Returns the first dirty offset that is younger than `age_ms`.
-  [[nodiscard]] Offset first_younger(ShardKey key, const Shard& shard, std::int64_t age_ms,
-                                     const Now& now, storage::FooterSet& footers) const;
+  [[nodiscard]] storage::Lookup<Offset> first_younger(const ShardView& view, std::int64_t age_ms,
+                                                      const Now& now,
+                                                      storage::FooterSet& footers) const;
   // Returns the offset below which the shard's tombstones may be removed.
   [[nodiscard]] Offset expired_tombstones(const Shard& shard, const CompactionConfig& config,
                                           const Now& now) const;
   // Returns null if the shard is no longer due.
-  [[nodiscard]] AttemptPtr plan(ShardKey key, const Now& now, storage::FooterSet& footers) const;
+  [[nodiscard]] storage::Lookup<AttemptPtr> plan(ShardKey key, const Now& now,
+                                                 storage::FooterSet& footers) const;
   // Proposes EndCompaction for the shards of copied_.
   void end_compactions();
   void end_compactions_unless_paused(MonotonicTime now);
@@ -155,7 +160,6 @@ class Compactor {
   // True while check_shards() and start_attempt(), respectively, wait for a footer.
   bool checking_ = false;
   bool planning_ = false;
-  FooterLoader footer_loader_{deps_.replica, deps_.env};
   Lifetime lifetime_;
 };
 

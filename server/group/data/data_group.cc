@@ -18,7 +18,6 @@
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
-#include "net/routing/stream_route.h"
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
@@ -30,14 +29,16 @@
 #include "server/base/env.h"
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
-#include "server/group/data/compacted_log_reader.h"
+#include "server/group/data/append_queue.h"
 #include "server/group/data/retention_manager.h"
-#include "server/group/data/shard_history.h"
 #include "server/group/data/shard_reader.h"
+#include "server/group/data/shard_store.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/group.h"
 #include "server/group/node_resources.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -47,13 +48,10 @@
 #include "server/replica/replica.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "server/replica/snapshot/snapshot_receiver.h"
-#include "server/state/meta/stream_config.h"
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/producer_table.h"
-#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
-#include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log_space.h"
@@ -61,31 +59,6 @@
 namespace lignum::server {
 
 namespace {
-
-Refusal not_applied(ProposalOutcome outcome) {
-  if (outcome == ProposalOutcome::kLost) {
-    return {.error = Error(Errc::kNotLeader,
-                           "the entry was overwritten by another leader and was not committed")};
-  }
-  return {.error = Error(Errc::kUnknownOutcome,
-                         "the entry was proposed, but may or may not have been committed")};
-}
-
-// The node that took the request may not know yet that the stream is compacted.
-Error deleted_only_by_compaction() {
-  return {Errc::kInvalidArgument, "the shard is compacted, so only compaction deletes its records"};
-}
-
-std::optional<ShardBounds> find_bounds(const ShardState* state, ShardKey key) {
-  const Shard* const shard = state->find(key);
-  return shard == nullptr ? std::nullopt : std::optional(bounds_of(*shard));
-}
-
-bool is_listed_as_compacted(const Router* router, StreamId id) {
-  const auto table = router->table();
-  const net::StreamRoute* const stream = table ? table->find(id) : nullptr;
-  return stream != nullptr && is_compacted(*stream);
-}
 
 AdmissionRequest admission_request(const AppendRequest& request) {
   return {.shard = request.shard,
@@ -118,22 +91,33 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       hooks_(std::move(hooks)),
       state_(static_cast<ShardState*>(&machine())),
       admission_(*state_),
-      reader_(replica_, env, *state_, router, resources, std::bind_front(find_bounds, state_),
-              std::bind_front(is_listed_as_compacted, &router)),
+      store_({.replica = replica_,
+              .env = env,
+              .state = *state_,
+              .router = router,
+              .resources = resources,
+              .read = std::bind_front(&ShardReader::read, &reader_)}),
+      reader_({.replica = replica_,
+               .env = env,
+               .router = router,
+               .store = store_,
+               .closed_time = closed_time_,
+               .pacer = pacer_},
+              searcher_),
+      erase_admission_(replica_, env, router, store_, reader_,
+                       std::bind_front(&DataGroup::propose_deletion, this)),
       trimmer_({.group = replica_.group(),
                 .env = env,
                 .metadata = router.metadata(),
                 .resources = resources,
                 .state = *state_,
                 .lease = offload_lease_,
-                .propose =
-                    [this](Payload command) {
-                      return propose_command(std::move(command), EntryUse::kFreesSpace);
-                    },
+                .propose = std::bind_front(&DataGroup::propose_deletion, this),
                 .name_of = hooks_.name_of}),
       mover_({.replica = replica_,
               .env = env,
               .state = *state_,
+              .store = store_,
               .admission = admission_,
               .router = router,
               .trimmer = trimmer_,
@@ -143,11 +127,9 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
       load_(env.now().monotonic),
       retention_manager_(
           replica_, env, *state_, router, sizes,
-          [this](Payload command) {
-            return propose_command(std::move(command), EntryUse::kFreesSpace).has_value();
-          },
+          [this](Payload command) { return propose_deletion(std::move(command)).has_value(); },
           [this](ShardKey key) { return mover_.is_oldest(key); }, hooks_.metadata.when_current,
-          trimmer_, reader_.history()),
+          trimmer_, store_),
       coordinator_(
           replica_, env, *state_,
           {.propose = [this](Payload command,
@@ -177,7 +159,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
                 .ages = retention_manager_.ages(),
                 .maintenance = maintenance_,
                 .trimmer = trimmer_,
-                .history = reader_.history(),
+                .store = store_,
                 .is_oldest = [this](ShardKey key) { return mover_.is_oldest(key); },
                 .when_current = hooks_.metadata.when_current}),
       compactor_(
@@ -186,6 +168,7 @@ DataGroup::DataGroup(ReplicaDeps deps, const AppliedPosition& applied,
            .router = router,
            .resources = resources,
            .state = *state_,
+           .store = store_,
            .reader = reader_,
            .ages = retention_manager_.ages(),
            .propose = [this](Payload command,
@@ -204,8 +187,11 @@ void DataGroup::start(Task settled) {
 
 void DataGroup::stop(Task done) {
   compactor_.end();
-  refuse_queue({.error = Error(Errc::kShuttingDown, "the node is shutting down")});
-  reader_.stop();
+  refuse_queue(shutting_down());
+  store_.stop();
+  searcher_.stop();
+  reader_.polls().stop();
+  pacer_.resume_if([](const TailPacer::Poll& /*poll*/) { return true; });
   changes_.stop();
   coordinator_.end();
   maintenance_.stop();
@@ -227,7 +213,7 @@ void DataGroup::on_admitting() {
   coordinator_.begin();
   settle();
   hooks_.leads();
-  if (has_queued()) replica_.wake_by(env_.now().monotonic);
+  if (!queue_.empty()) replica_.wake_by(env_.now().monotonic);
 }
 
 void DataGroup::on_leadership_lost() {
@@ -244,36 +230,18 @@ void DataGroup::append(AppendRequest request, Reply<AppendOutcome> reply) {
   if (!request.keeps_order && !replica_.admitting()) {
     return reply(std::unexpected(not_admitting()));
   }
-  const bool is_first = queue_.empty();
-  queued_bytes_ += request.batch.size();
-  if (const MonotonicTime due = request.not_before; due != MonotonicTime()) {
-    delayed_.emplace(due, Queued{.request = std::move(request), .reply = std::move(reply)});
-    return replica_.wake_by(due);
-  }
-  // A delayed append that is due may be an earlier one of the same producer.
-  if (!delayed_.empty()) release_delayed(env_.now().monotonic);
-  enqueue({.request = std::move(request), .reply = std::move(reply)});
+  const bool is_first = queue_.front() == nullptr;
+  const MonotonicTime due = request.not_before;
+  const MonotonicTime now = env_.now().monotonic;
+  queue_.push({.request = std::move(request), .reply = std::move(reply)}, now);
+  if (due != MonotonicTime()) return replica_.wake_by(due);
   if (!is_first) return;
   // A halted replica may be replaced before its timer fires.
   if (buggify(Buggify::kServerAppendQueued) && !replica_.halted()) {
-    return replica_.wake_by(env_.now().monotonic + kSpacePoll);
+    return replica_.wake_by(now + kSpacePoll);
   }
   drain_queue();
-  if (has_queued()) replica_.wake_by(env_.now().monotonic + kSweep);
-}
-
-void DataGroup::enqueue(Queued append) {
-  if (queue_.empty() && held_.empty()) next_turns_.clear();
-  std::uint64_t& next_turn = next_turns_[append.request.account];
-  const std::uint64_t turn = std::max(next_turn, virtual_time_);
-  next_turn = turn + append.request.batch.size();
-  queue_.emplace(std::pair(turn, ++arrivals_), std::move(append));
-}
-
-void DataGroup::release_delayed(MonotonicTime now) {
-  while (!delayed_.empty() && delayed_.begin()->first <= now) {
-    enqueue(std::move(delayed_.extract(delayed_.begin()).mapped()));
-  }
+  if (!queue_.empty()) replica_.wake_by(now + AppendQueue::kSweep);
 }
 
 bool DataGroup::is_in_transition(ShardKey shard) const {
@@ -290,41 +258,25 @@ bool DataGroup::is_in_transition(ShardKey shard) const {
 }
 
 void DataGroup::drain_queue() {
-  for (auto each = held_.begin(); each != held_.end();) {
-    if (is_in_transition(each->first)) {
-      ++each;
-      continue;
-    }
-    queue_.merge(each->second);
-    each = held_.erase(each);
+  queue_.release([this](ShardKey shard) { return is_in_transition(shard); });
+  while (queue_.front() != nullptr && serve_first()) {
   }
-  while (!queue_.empty() && serve_first()) {
-  }
-}
-
-DataGroup::Queued DataGroup::take_first() {
-  virtual_time_ = std::max(virtual_time_, queue_.begin()->first.first);
-  Queued first = std::move(queue_.begin()->second);
-  queue_.erase(queue_.begin());
-  queued_bytes_ -= first.request.batch.size();
-  return first;
 }
 
 bool DataGroup::serve_first() {
-  const AppendRequest& request = queue_.begin()->second.request;
+  const AppendRequest& request = *queue_.front();
   const auto reject = [this](Refusal refusal) {
-    take_first().reply(std::unexpected(std::move(refusal)));
+    queue_.pop().reply(std::unexpected(std::move(refusal)));
     return true;
   };
   if (request.keeps_order) {
-    if (held_.contains(request.shard) || is_in_transition(request.shard)) {
-      Queue& held = held_[request.shard];
-      held.insert(queue_.extract(queue_.begin()));
+    if (queue_.holds(request.shard) || is_in_transition(request.shard)) {
+      queue_.hold_front();
       return true;
     }
     const Shard* const shard = state_->find(request.shard);
     if (shard != nullptr && shard->successor) {
-      forward(take_first(), *shard->successor);
+      forward(queue_.pop(), *shard->successor);
       return true;
     }
   }
@@ -351,12 +303,12 @@ bool DataGroup::serve_first() {
       !replica_.can_wait() || buggify(Buggify::kServerWaitersFull)) {
     return false;
   }
-  Queued first = take_first();
+  AppendQueue::Append first = queue_.pop();
   admit(std::move(first.request), std::move(first.reply));
   return true;
 }
 
-void DataGroup::forward(Queued append, const net::Section& successor) {
+void DataGroup::forward(AppendQueue::Append append, const net::Section& successor) {
   append.request.shard = net::stored_key(net::shard_of(append.request.shard), successor.number);
   router_.on_group(successor.group, std::move(append.reply),
                    [request = std::move(append.request)](DataGroup& next, auto reply) mutable {
@@ -364,44 +316,8 @@ void DataGroup::forward(Queued append, const net::Section& successor) {
                    });
 }
 
-void DataGroup::sweep_queue(const Now& now) {
-  sweep_at_ = now.monotonic + kSweep;
-  // Replies are sent last, because they may append again.
-  std::vector<Reply<AppendOutcome>> ended;
-  const auto sweep = [&](Queue& appends) {
-    for (auto each = appends.begin(); each != appends.end();) {
-      const AppendRequest& request = each->second.request;
-      if (request.deadline <= now.monotonic || (request.abandoned && *request.abandoned) ||
-          buggify(Buggify::kServerAppendAbandoned)) {
-        queued_bytes_ -= request.batch.size();
-        ended.push_back(std::move(each->second.reply));
-        each = appends.erase(each);
-      } else {
-        ++each;
-      }
-    }
-  };
-  for (auto& [shard, appends] : held_) sweep(appends);
-  std::erase_if(held_, [](const auto& each) { return each.second.empty(); });
-  sweep(queue_);
-  std::erase_if(next_turns_, [this](const auto& each) { return each.second <= virtual_time_; });
-  for (Reply<AppendOutcome>& reply : ended) {
-    reply(refuse(Errc::kTimeout,
-                 fmt::format("the append timed out in the queue of group {} and was not stored; "
-                             "retry",
-                             replica_.group().value())));
-  }
-}
-
 void DataGroup::refuse_queue(const Refusal& refusal) {
-  release_delayed(MonotonicTime::max());
-  auto held = std::exchange(held_, {});
-  Queue queued = std::exchange(queue_, {});
-  queued_bytes_ = 0;
-  for (auto& [shard, appends] : held) {
-    for (auto& [turn, each] : appends) each.reply(std::unexpected(refusal));
-  }
-  for (auto& [turn, each] : queued) each.reply(std::unexpected(refusal));
+  for (AppendQueue::Append& append : queue_.clear()) append.reply(std::unexpected(refusal));
 }
 
 std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) const {
@@ -412,8 +328,10 @@ std::optional<Offset> DataGroup::known_start(const AdmissionRequest& request) co
 }
 
 void DataGroup::admit(AppendRequest request, Reply<AppendOutcome> reply) {
-  if (history().is_ambiguous(request.shard))
-    return reply(refuse(dropped_shard_error(request.shard)));
+  // Admission refuses a shard that is not open, because that refusal must be confirmed first.
+  if (const auto shard = store_.open(request.shard);
+      !shard && state_->find(request.shard) != nullptr)
+    return reply(std::unexpected(shard.error()));
   const AdmissionVerdict verdict = admission_.decide(admission_request(request));
   if (const auto* admitted = std::get_if<Admitted>(&verdict)) {
     return propose_batch(std::move(request), std::move(reply), admitted->base_offset);
@@ -499,13 +417,13 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
   };
   const MonotonicTime deadline = request.deadline;
   if (!refused.depends_on || refused.depends_on->index <= replica_.applied().index) {
-    return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
+    return refuse_when_confirmed(deadline, make_reply, std::move(reply));
   }
   const auto waits = replica_.wait_for(
       *refused.depends_on, deadline,
       [this, make_reply, deadline, reply = std::move(reply)](ProposalOutcome outcome) mutable {
         if (outcome == ProposalOutcome::kApplied) {
-          return refuse_when_confirmed<AppendOutcome>(deadline, make_reply, std::move(reply));
+          return refuse_when_confirmed(deadline, make_reply, std::move(reply));
         }
         // This batch was never admitted, regardless of the outcome of earlier ones.
         reply(refuse(Errc::kUnavailable,
@@ -514,17 +432,12 @@ void DataGroup::refuse_when_applied(const Refused& refused, const AppendRequest&
   CHECK(waits.has_value());
 }
 
-template <class T>
 void DataGroup::refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
-                                      Reply<T> reply) {
-  // In a single-member group no other leader can exist.
-  if (replica_.leads_alone()) return reply(std::unexpected(make_reply()));
-  replica_.confirm_read(deadline, [this, make_reply = std::move(make_reply),
-                                   reply =
-                                       std::move(reply)](const Result<void>& confirmed) mutable {
-    if (confirmed) return reply(std::unexpected(make_reply()));
-    // The request was never admitted, so it may be retried elsewhere.
-    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
+                                      Reply<AppendOutcome> reply) {
+  when_confirmed(deadline, [make_reply = std::move(make_reply), reply = std::move(reply)](
+                               const std::expected<Done, Refusal>& confirmed) mutable {
+    // The request was never admitted, so after an error it may be retried elsewhere.
+    reply(std::unexpected(confirmed ? make_reply() : confirmed.error()));
   });
 }
 
@@ -538,110 +451,15 @@ void DataGroup::read(const ReadRequest& request, Reply<ReadOutcome> reply) {
   reader_.read_when_confirmed(request, std::move(reply));
 }
 
-OffsetsOutcome DataGroup::offsets_now(const Shard& shard, const OffsetsRequest& request,
-                                      storage::FooterSet& footers) const {
-  OffsetsOutcome outcome{.bounds = bounds_of(shard), .offset = std::nullopt};
-  outcome.closed_time = outcome.bounds.closed_time(replica_.closed_time());
-  if (request.with_bytes) outcome.bytes = shard_bytes(request.shard, shard);
-  if (request.with_bytes) outcome.tier = tier_usage(request.shard);
-  outcome.offset = history().find_local(shard, request, footers);
-  if (outcome.offset) {
-    outcome.offset_time = history().append_time_at(request.shard, *outcome.offset, footers);
-  }
-  if (request.with_splits && (outcome.offset || !request.at)) {
-    // Offloaded records are not split: the ranges would evict each other's bundles from the cache.
-    const Offset from = std::max(outcome.offset.value_or(Offset()), shard.layout().log_start());
-    outcome.splits = search_splits(replica_.log(), request.shard, {.from = from, .to = shard.next});
-  }
-  return outcome;
-}
-
-std::uint64_t DataGroup::shard_bytes(ShardKey key, const Shard& shard) const {
-  const std::uint64_t bytes = replica_.log().estimate_bytes_below(key, shard.next);
-  const Shard* const log = shard.compaction ? state_->find(net::compacted_log_of(key)) : nullptr;
-  return bytes + (log == nullptr ? 0 : shard_bytes(net::compacted_log_of(key), *log));
-}
-
-bool DataGroup::finds_compacted(const Shard& shard, const OffsetsRequest& request) {
-  const ShardLayout layout = shard.layout();
-  return (request.at
-              ? layout.source_of(*request.at)
-              : layout.source_of(request.from.value_or(shard.next))) == ShardSource::kCompactedLog;
-}
-
-void DataGroup::find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
-                             storage::FooterSet footers) {
-  const Shard* shard = state_->find(request.shard);
-  if (shard == nullptr) return reply(refuse(state_->not_open(request.shard)));
-  if (history().is_ambiguous(request.shard))
-    return reply(refuse(dropped_shard_error(request.shard)));
-  const bool offloaded = ShardHistory::finds_offloaded(*shard, request);
-  if (!offloaded && !finds_compacted(*shard, request)) {
-    OffsetsOutcome found = offsets_now(*shard, request, footers);
-    if (footers.incomplete()) {
-      return footer_loader_.retry(std::move(footers), std::move(reply),
-                                  std::bind_front(&DataGroup::find_offsets, this, request),
-                                  request.account);
-    }
-    if (may_be_early(request, found)) return reply(std::unexpected(not_admitting()));
-    return reply(std::move(found));
-  }
-  OffsetsRequest rest = request;
-  rest.at.reset();
-  rest.from.reset();
-  const OffsetsOutcome outcome = offsets_now(*shard, rest, footers);
-  auto finish = [result = outcome, reply = std::move(reply)](const auto& found) mutable {
-    if (!found) return reply(std::unexpected(found.error()));
-    if (found->offset < result.bounds.next) {
-      result.offset = found->offset;
-      result.offset_time = found->time;
-    }
-    std::erase_if(result.splits, [&](const SearchSplit& at) { return at.offset <= found->offset; });
-    reply(std::move(result));
-  };
-  if (offloaded) return history().find_offloaded(*shard, request, std::move(finish));
-  find_compacted(std::bind_front(&ShardReader::read, &reader_), request, outcome.bounds,
-                 std::move(finish));
-}
-
 void DataGroup::offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply) {
-  if (!request.linearizable) return find_offsets(request, std::move(reply));
+  if (!request.linearizable) return store_.find(request, std::move(reply));
   auto find = [this, request, reply = std::move(reply)](const auto& ready) mutable {
     if (!ready) return reply(std::unexpected(ready.error()));
-    find_offsets(request, std::move(reply));
+    store_.find(request, std::move(reply));
   };
   // A stream may become compacted if this reply shows no seal, so it waits for one in flight.
   when_confirmed(request.confirm_by,
                  mover_.after_seal(request.shard, request.confirm_by, std::move(find)));
-}
-
-void DataGroup::when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
-  if (replica_.leads_alone()) return reply(Done{});
-  replica_.confirm_read(deadline, [this, reply = std::move(reply)](
-                                      const Result<void>& confirmed) mutable {
-    if (confirmed) return reply(Done{});
-    reply(std::unexpected(Refusal{.error = confirmed.error(), .leader = replica_.other_leader()}));
-  });
-}
-
-std::expected<ShardStatusOutcome, Refusal> DataGroup::shard_status(ShardKey key) const {
-  const Shard* shard = state_->find(key);
-  if (state_->was_dropped(key) || mover_.stays_closed(key) || history().is_ambiguous(key))
-    return refuse(Errc::kNotFound, dropped_shard_error(key).message());
-  if (shard == nullptr) return refuse(state_->not_open(key));
-  ShardStatusOutcome status{.bounds = bounds_of(*shard),
-                            .bytes = shard_bytes(key, *shard),
-                            .last_append = shard->last_append,
-                            .chain = shard->chain,
-                            .producers = static_cast<std::uint32_t>(shard->producers.size()),
-                            .tier = tier_usage(key)};
-  if (!shard->compaction) return status;
-  status.dirty_bytes = replica_.log().estimate_bytes_below(key, shard->next);
-  status.compaction_finished = shard->compaction->finished;
-  if (const auto position = state_->compaction_position(key); position && shard->compaction->next) {
-    status.compacting = OffsetRange{.from = *position, .to = shard->compaction->next->below};
-  }
-  return status;
 }
 
 std::size_t DataGroup::shard_count() const {
@@ -670,82 +488,23 @@ void DataGroup::trim(ShardKey key, Offset before, TrimCause cause, MonotonicTime
     return reply(std::unexpected(Refusal{.error = valid.error(), .bounds = bounds_of(*shard)}));
   }
   if (before <= shard->start) return reply(TrimOutcome{.start = shard->start});
-  const auto last_trimmed = history().append_time_at(key, Offset(before.value() - 1), footers);
-  if (footers.incomplete()) {
-    return footer_loader_.retry(
+  // A shard that is not served can still be trimmed, but its append times cannot be trusted.
+  const auto view = store_.open(key);
+  const auto last_trimmed =
+      view ? view->append_time_at(Offset(before.value() - 1), footers) : std::nullopt;
+  if (!last_trimmed) {
+    return store_.footer_loader().retry(
         std::move(footers), std::move(reply),
         std::bind_front(&DataGroup::trim, this, key, before, std::move(cause), deadline));
   }
-  const auto id = trimmer_.trim(key, before, std::move(cause), last_trimmed);
+  const auto id = trimmer_.trim(key, before, std::move(cause), *last_trimmed);
   if (!id) return reply(refuse(id.error()));
-  const auto waits = replica_.wait_for(
-      *id, deadline, [before, reply = std::move(reply)](ProposalOutcome outcome) mutable {
-        if (outcome != ProposalOutcome::kApplied)
-          return reply(std::unexpected(not_applied(outcome)));
+  when_applied(
+      replica_, *id, deadline,
+      [before, reply = std::move(reply)](const std::expected<Done, Refusal>& applied) mutable {
+        if (!applied) return reply(std::unexpected(applied.error()));
         reply(TrimOutcome{.start = before});
       });
-  CHECK(waits.has_value());
-}
-
-void DataGroup::erase(const EraseRequest& request, Reply<Done> reply) {
-  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  // The client may have read the records from a follower that is ahead of this replica.
-  when_confirmed(request.deadline, [this, request, reply = std::move(reply)](
-                                       const std::expected<Done, Refusal>& confirmed) mutable {
-    if (!confirmed) return reply(confirmed);
-    admit_erase(request, std::move(reply));
-  });
-}
-
-void DataGroup::admit_erase(const EraseRequest& request, Reply<Done> reply) {
-  if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-  if (const auto checked = check_erase(request); !checked) return reply(refuse(checked.error()));
-  erase_admission_.admit(request, [this, alive = alive(), request,
-                                   reply = std::move(reply)](const Result<void>& admitted) mutable {
-    if (!*alive) return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
-    if (!replica_.admitting()) return reply(std::unexpected(not_admitting()));
-    // The shard may have changed while its batches were read.
-    const auto valid = admitted ? check_erase(request) : admitted;
-    if (!valid) return reply(refuse(valid.error()));
-    propose_erase(request, std::move(reply));
-  });
-}
-
-Result<void> DataGroup::check_erase(const EraseRequest& request) const {
-  const Shard* const shard = state_->find(request.shard);
-  if (shard == nullptr) return std::unexpected(state_->not_open(request.shard));
-  if (shard->compaction) return std::unexpected(deleted_only_by_compaction());
-  const Offset last(request.offsets.end_offset().value() - 1);
-  if (shard->successor && last >= shard->successor->first) {
-    return fail(Errc::kUnavailable, "the shard has moved; retry");
-  }
-  if (last >= shard->next) {
-    return fail(Errc::kOffsetOutOfRange,
-                fmt::format("offset {} is beyond the end of the shard ({}); nothing was erased",
-                            last.value(), shard->next.value()));
-  }
-  return {};
-}
-
-void DataGroup::propose_erase(const EraseRequest& request, Reply<Done> reply) {
-  const auto is_erased = [this, key = request.shard, offsets = request.offsets] {
-    const Shard* const shard = state_->find(key);
-    return shard == nullptr || shard->erased.includes(offsets);
-  };
-  if (is_erased()) return reply(Done{});
-  const auto id =
-      propose_command(encode_erase_records(request.shard, request.offsets), EntryUse::kFreesSpace);
-  if (!id) return reply(refuse(id.error()));
-  erase_admission_.proposed(request, id->index);
-  reply_after(std::optional(*id), request.deadline,
-              [is_erased, group = replica_.group(),
-               reply = std::move(reply)](const std::expected<Done, Refusal>& applied) mutable {
-                if (!applied || is_erased()) return reply(applied);
-                reply(refuse(Errc::kTooLarge,
-                             fmt::format("group {} has reached its limit of {} ranges of erased "
-                                         "offsets; erase whole periods of time, or trim the stream",
-                                         group.value(), ShardState::kErasedRangesMax)));
-              });
 }
 
 Result<LogId> DataGroup::propose_command(Payload command, EntryUse use, WallTime min_append_time) {
@@ -769,13 +528,7 @@ void DataGroup::reply_after(const Result<std::optional<LogId>>& last, MonotonicT
   if (!last) return reply(refuse(last.error()));
   const std::optional<LogId>& id = *last;
   if (!id) return reply(Done{});
-  const auto waits =
-      replica_.wait_for(*id, deadline, [reply = std::move(reply)](ProposalOutcome outcome) mutable {
-        if (outcome != ProposalOutcome::kApplied)
-          return reply(std::unexpected(not_applied(outcome)));
-        reply(Done{});
-      });
-  CHECK(waits.has_value());
+  when_applied(replica_, *id, deadline, std::move(reply));
 }
 
 void DataGroup::on_applied(const Entry& entry) {
@@ -803,20 +556,27 @@ void DataGroup::on_applied(const Entry& entry) {
     if (const auto shard = shard_of_command(entry.payload.bytes())) {
       forget_below_start(*shard);
       maintenance_.on_command(*shard);
-      reader_.on_bounds_changed(*shard);
+      store_.on_command(*shard);
+      reader_.polls().on_bounds_changed(*shard);
       mover_.on_applied(*shard);
       if (!net::is_compacted_log(*shard)) changed = shard;
     }
   }
   changes_.on_applied(entry.header.append_time, changed);
-  reader_.on_applied(entry);
+  reader_.polls().on_applied(entry);
   // The queue is drained by the timer, because the replica is in the middle of applying.
-  if (has_queued()) replica_.wake_by(env_.now().monotonic);
+  if (!queue_.empty()) replica_.wake_by(env_.now().monotonic);
 }
 
 std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
-  release_delayed(now.monotonic);
-  if (has_queued() && now.monotonic >= sweep_at_) sweep_queue(now);
+  queue_.release_delayed(now.monotonic);
+  for (AppendQueue::Append& late : queue_.sweep(now.monotonic)) {
+    late.reply(
+        refuse(Errc::kTimeout,
+               fmt::format("the append timed out in the queue of group {} and was not stored; "
+                           "retry",
+                           replica_.group().value())));
+  }
   drain_queue();
   if (starts_pending_) forget_below_starts();
   // The retention timer fires every second, which the on_tick() calls below rely on.
@@ -827,17 +587,15 @@ std::optional<MonotonicTime> DataGroup::on_timer(const Now& now) {
   mover_.on_tick(now);
   // The snapshot may show that any of the records in this log were deleted long ago.
   const bool starts_known = !starts_pending_ && !replica_.awaits_snapshot();
-  if (const auto evictor_wake_at = evictor_.on_timer(now, starts_known))
-    next = std::min(next, *evictor_wake_at);
-  if (const auto compactor_wake_at = compactor_.on_timer(now))
-    next = std::min(next, *compactor_wake_at);
-  if (const auto members_wake_at = members_.on_timer(now)) next = std::min(next, *members_wake_at);
-  if (const auto changes_wake_at = changes_.on_timer(now)) next = std::min(next, *changes_wake_at);
-  if (const auto reader_wake_at = reader_.on_timer(now)) next = std::min(next, *reader_wake_at);
-  if (const auto coordinator_wake_at = coordinator_.on_timer(now))
-    next = std::min(next, *coordinator_wake_at);
-  if (has_queued()) next = std::min(next, sweep_at_);
-  if (!delayed_.empty()) next = std::min(next, delayed_.begin()->first);
+  searcher_.on_timer(now.monotonic);
+  // The elements of a braced list are evaluated in order.
+  for (const std::optional<MonotonicTime>& wake_at :
+       {evictor_.on_timer(now, starts_known), compactor_.on_timer(now), members_.on_timer(now),
+        changes_.on_timer(now), reader_.polls().on_timer(now), closed_time_.on_timer(now),
+        pacer_.on_timer(now.monotonic), store_.tier().on_timer(now.monotonic),
+        coordinator_.on_timer(now), queue_.next_timer()}) {
+    if (wake_at) next = std::min(next, *wake_at);
+  }
   return next;
 }
 
@@ -851,7 +609,7 @@ Result<std::optional<LogId>> DataGroup::propose_opens(const std::vector<ShardSet
       continue;
     }
     // An error would fail the creations and deletions of other streams.
-    if (mover_.stays_closed(settings.key)) {
+    if (store_.stays_closed(settings.key)) {
       if (!std::exchange(warned, true)) {
         env_.report(Severity::kWarn,
                     fmt::format("stream '{}': {}", hooks_.name_of(settings.key.stream),
@@ -929,7 +687,7 @@ void DataGroup::on_restored() {
   starts_pending_ = true;
   forget_below_starts();
   maintenance_.on_restored();
-  reader_.on_restored();
+  reader_.polls().on_restored();
   changes_.on_restored();
   mover_.on_restored();
 }
@@ -966,8 +724,7 @@ void DataGroup::forget_below_starts() {
   const WallTime unapplied = replica_.closed_time() + Duration(1);
   for (const ShardKey key : replica_.log().shards()) {
     // An unknown shard with unapplied batches was not dropped, but has yet to be opened.
-    storage::FooterSet none;
-    if (state_->find(key) != nullptr || !reader_.history().find_time(key, unapplied, none))
+    if (state_->find(key) != nullptr || !store_.has_batches_since(key, unapplied))
       forget_below_start(key);
   }
   maintenance_.on_starts_known();
@@ -984,10 +741,10 @@ void DataGroup::forget_below_start(ShardKey key) {
 
 PendingRequestCounts DataGroup::pending_counts() const {
   PendingRequestCounts work = replica_.pending_counts();
-  work.reads_parked = reader_.parked() + changes_.parked();
+  work.reads_parked =
+      reader_.polls().size() + changes_.parked() + pacer_.size() + store_.tier().waiting();
   work.appends_queued = queue_.size();
-  for (const auto& [shard, appends] : held_) work.appends_queued += appends.size();
-  work.queued_bytes = queued_bytes_;
+  work.queued_bytes = queue_.bytes();
   work.in_flight = admission_.in_flight();
   return work;
 }

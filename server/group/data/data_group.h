@@ -30,6 +30,8 @@
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
+#include "server/group/data/append_queue.h"
+#include "server/group/data/closed_time_proposer.h"
 #include "server/group/data/compactor.h"
 #include "server/group/data/erase_admission.h"
 #include "server/group/data/evictor.h"
@@ -38,16 +40,17 @@
 #include "server/group/data/offload_lease.h"
 #include "server/group/data/retention_manager.h"
 #include "server/group/data/shard_change_notifier.h"
-#include "server/group/data/shard_history.h"
 #include "server/group/data/shard_mover.h"
 #include "server/group/data/shard_reader.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/shard_searcher.h"
+#include "server/group/data/shard_store.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
-#include "server/group/footer_loader.h"
 #include "server/group/group.h"
 #include "server/group/membership_reconciler.h"
 #include "server/group/node_resources.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
@@ -83,19 +86,16 @@ struct DataGroupHooks {
 //
 // Owned by its HostedGroup. All methods are called on one reactor. The class connects the replica
 // (ordering and durability), the shard state (applied entries), admission (which appends are
-// accepted, given the applied and in-flight entries) and the reader. Each request gets exactly one
-// reply, and nothing blocks.
+// accepted, given the applied and in-flight entries) and the store (where records are, and whether
+// they may be served). Each request gets exactly one reply, and nothing blocks.
 //
 // An append takes these steps once per batch, without touching its records:
 //   admission -> base offset -> append time -> propose -> (flush, commit, apply) -> reply
 // A refusal that depends on in-flight entries is sent only after they are applied (invariant A3).
 //
 // A busy group never refuses an append, because a later one could overtake it. While the log's next
-// segment file is being preallocated or too much data is uncommitted, appends wait in order until
-// their deadlines. Accounts (the users or clients that are charged) share the queue by bytes
-// (start-time fair queueing; Goyal, Vin and Cheng, 1996), and each keeps its order. The queue has
-// no limit of its own, because every batch holds a reservation in the node's bounded memory pool
-// (docs/design/0023-back-pressure.md). If the disk is full, appends are refused with kNoSpace, and
+// segment file is being preallocated or too much data is uncommitted, appends wait in the
+// AppendQueue until their deadlines. If the disk is full, appends are refused with kNoSpace, and
 // all other requests are still served.
 //
 // Every ShardKey here identifies a section: its shard number also encodes the section number
@@ -104,8 +104,6 @@ class DataGroup final : public Group {
  public:
   // How often the group checks whether the log has space for the queued appends.
   static constexpr Duration kSpacePoll = Duration(500);
-  // How often the queue is scanned for appends whose deadline has passed or whose client is gone.
-  static constexpr Duration kSweep = 50 * kMillisecond;
   // Appends leave this much of the limit on uncommitted bytes to commands such as trims, which do
   // not queue.
   static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
@@ -129,53 +127,33 @@ class DataGroup final : public Group {
   // Appends one batch. Replies with its offset once it is applied, or with a refusal.
   void append(AppendRequest request, Reply<AppendOutcome> reply);
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
-  // As ShardReader::search().
+  // As ShardSearcher::search().
   void search(SearchRequest request, Reply<SearchOutcome> reply) {
-    reader_.search(std::move(request), std::move(reply));
+    searcher_.search(std::move(request), std::move(reply));
   }
   // Replies to the canceled reads that wait for new records of `shards` (ReadRequest::canceled).
-  void wake_reads(std::span<const ShardKey> shards) { reader_.wake_canceled(shards); }
+  void wake_reads(std::span<const ShardKey> shards) { reader_.polls().wake_canceled(shards); }
   // Replies with the offset range of a shard. If the request names a time or an offset, also finds
   // the first retained record at or after it.
   void offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply);
-  // Like offsets(), but returns immediately and never confirms leadership, so the result may be
-  // stale. `shard` is the shard named by the request, which must select no compacted or offloaded
-  // record. The result is valid only if `footers` stays complete.
-  [[nodiscard]] OffsetsOutcome offsets_now(const Shard& shard, const OffsetsRequest& request,
-                                           storage::FooterSet& footers) const;
-  // True if `found`, from offsets_now(), must not be served. A follower can free records before it
-  // applies their trim or offload, and its lookup by time then answers too early. The client may
-  // read from that offset on a replica that still has the records, and would get older ones.
-  [[nodiscard]] bool may_be_early(const OffsetsRequest& request,
-                                  const OffsetsOutcome& found) const {
-    return request.at && found.offset && found.offset_time < request.at && !replica_.admitting() &&
-           replica_.may_lack_trimmed_records();
+  // Says where the records of a shard are, and whether this replica may serve them.
+  [[nodiscard]] ShardStore& store() { return store_; }
+  // A barrier for linearizable reads (replica_replies.h).
+  void when_confirmed(MonotonicTime deadline, Reply<Done> reply) {
+    server::when_confirmed(replica_, deadline, std::move(reply));
   }
-  [[nodiscard]] const FooterLoader& footer_loader() const { return footer_loader_; }
-  [[nodiscard]] const ShardHistory& history() const { return reader_.history(); }
-  [[nodiscard]] TierReader& tier_reader() { return reader_.tier(); }
-  // True if the request's time or offset lies in the compacted part of the shard, which must be
-  // read from disk.
-  [[nodiscard]] static bool finds_compacted(const Shard& shard, const OffsetsRequest& request);
-  // A barrier for linearizable reads: replies when the applied state has everything that any
-  // replica had committed before the call.
-  void when_confirmed(MonotonicTime deadline, Reply<Done> reply);
   // Returns a flag that becomes false when the group is destroyed. Read it on the reactor.
   [[nodiscard]] std::shared_ptr<const bool> alive() const { return lifetime_.flag(); }
   // The feed that notifies readers of changed shards.
   [[nodiscard]] ShardChangeNotifier& changes() { return changes_; }
-  // Returns a shard's offset range, size and other statistics from the applied state. Refuses if
-  // the shard is not open in this group: with kNotFound if it was dropped, and so never will be.
-  [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> shard_status(ShardKey shard) const;
   // Deletes the records below `before`. Fails with kOffsetOutOfRange if `before` is above the
   // watermark, the first uncommitted offset.
   void trim(ShardKey shard, Offset before, TrimCause cause, MonotonicTime deadline,
             Reply<TrimOutcome> reply, storage::FooterSet footers = {});
-  // Erases records, and replies once this replica hides them. The errors are kOffsetOutOfRange if
-  // an offset is not below the watermark, kOtherHistory if the last record is not the one that the
-  // client has read, and kTooLarge at ShardState::kErasedRangesMax or if EraseAdmission refuses.
-  // Nothing is erased then.
-  void erase(const EraseRequest& request, Reply<Done> reply);
+  // As EraseAdmission::erase().
+  void erase(const EraseRequest& request, Reply<Done> reply) {
+    erase_admission_.erase(request, std::move(reply));
+  }
 
   // Makes the shards of this group match the routing table `table`, which assigns `wanted` to it:
   // opens (creates) missing shards, updates the settings of open ones, and drops those of deleted
@@ -220,14 +198,6 @@ class DataGroup final : public Group {
   [[nodiscard]] bool disk_full() const;
 
  private:
-  struct Queued {
-    AppendRequest request;
-    Reply<AppendOutcome> reply;
-  };
-  // Ordered by virtual time, then by arrival. Virtual time is the byte counter of fair queueing:
-  // each append advances its account's virtual time according to its size.
-  using Queue = std::map<std::pair<std::uint64_t, std::uint64_t>, Queued>;
-
   void on_admitting() override;
   void on_leadership_lost() override;
   void on_applied(const Entry& entry) override;
@@ -237,24 +207,14 @@ class DataGroup final : public Group {
   void on_cleaned() override { maintenance_.run_next(); }
   std::optional<MonotonicTime> on_timer(const Now& now) override;
 
-  [[nodiscard]] bool has_queued() const {
-    return !queue_.empty() || !held_.empty() || !delayed_.empty();
-  }
   // True while the shard does not accept appends but is about to accept or forward them.
   [[nodiscard]] bool is_in_transition(ShardKey shard) const;
-  // Inserts the append into queue_ at its account's virtual time.
-  void enqueue(Queued append);
-  // Moves the delayed appends that are due to the queue.
-  void release_delayed(MonotonicTime now);
   // Serves queued appends in order, until one has to wait for space.
   void drain_queue();
   // Serves the first append of queue_. Returns false if it has to wait for space.
   [[nodiscard]] bool serve_first();
-  Queued take_first();
   // Passes an append to the next section of its shard, or refuses it if that is not on this node.
-  void forward(Queued append, const net::Section& successor);
-  // Refuses the queued appends that are late or abandoned.
-  void sweep_queue(const Now& now);
+  void forward(AppendQueue::Append append, const net::Section& successor);
   void refuse_queue(const Refusal& refusal);
   // Runs admission for an append and proposes it. The log must have space for it.
   void admit(AppendRequest request, Reply<AppendOutcome> reply);
@@ -263,30 +223,23 @@ class DataGroup final : public Group {
                            Reply<AppendOutcome> reply);
   // Sends `make_reply()` once it is certain that no other leader could reply differently (invariant
   // A3).
-  template <class T>
   void refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
-                             Reply<T> reply);
+                             Reply<AppendOutcome> reply);
   // The first offset that a shard keeps. Returns nullopt if that offset may lie in an older
   // section.
   [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
   // Handles a retry of a batch that is still in flight as the entry `original`: replies with the
   // outcome of that entry.
   void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
-  // Replies to offsets() from the applied state.
-  void find_offsets(const OffsetsRequest& request, Reply<OffsetsOutcome> reply,
-                    storage::FooterSet footers = {});
-  // The estimated size of a shard's records, including those in its compacted log.
-  [[nodiscard]] std::uint64_t shard_bytes(ShardKey key, const Shard& shard) const;
-
-  // The steps of erase(), once the applied state is known to be current.
-  void admit_erase(const EraseRequest& request, Reply<Done> reply);
-  [[nodiscard]] Result<void> check_erase(const EraseRequest& request) const;
-  void propose_erase(const EraseRequest& request, Reply<Done> reply);
 
   // Fails with kUnsupported if a node does not understand the command, because its replica would
   // halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
                                               WallTime min_append_time = WallTime());
+  // Proposes a command that frees space, and may therefore use the reserve of a full disk.
+  [[nodiscard]] Result<LogId> propose_deletion(Payload command) {
+    return propose_command(std::move(command), EntryUse::kFreesSpace);
+  }
   // Replies after the entry `last` is applied, or immediately if `last` is an error or nullopt.
   void reply_after(const Result<std::optional<LogId>>& last, MonotonicTime deadline,
                    Reply<Done> reply);
@@ -309,9 +262,14 @@ class DataGroup final : public Group {
   // Owned by the base class.
   ShardState* const state_;
   Admission admission_;
+  AppendQueue queue_;
+  ShardStore store_;
+  ShardSearcher searcher_{replica_, env_, store_};
+  ClosedTimeProposer closed_time_{replica_, env_};
+  TailPacer pacer_{env_, [this](MonotonicTime time) { replica_.wake_by(time); }};
   ShardReader reader_;
-  EraseAdmission erase_admission_{replica_, env_, router_, *state_, reader_};
-  ShardChangeNotifier changes_{replica_, env_, reader_};
+  ShardChangeNotifier changes_{replica_, env_, closed_time_, pacer_};
+  EraseAdmission erase_admission_;
   OffloadLease offload_lease_{replica_.group(), env_, resources_, state_->tier()};
   Trimmer trimmer_;
   ShardMover mover_;
@@ -323,26 +281,11 @@ class DataGroup final : public Group {
   Compactor compactor_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
-  Queue queue_;
-  // The virtual time of the last served append, and the earliest next virtual time of each account
-  // that is ahead of it.
-  std::uint64_t virtual_time_ = 0;
-  std::map<std::string, std::uint64_t> next_turns_;
-  std::uint64_t arrivals_ = 0;
-  // Appends that were moved out of queue_ to wait for a shard in transition, so that they do not
-  // block other shards. They keep their virtual times. No queue in the map is empty.
-  std::map<ShardKey, Queue> held_;
-  // Appends that have not entered queue_ yet, by AppendRequest::not_before.
-  std::multimap<MonotonicTime, Queued> delayed_;
-  // Total of queue_, held_ and delayed_.
-  std::size_t queued_bytes_ = 0;
-  MonotonicTime sweep_at_;
   // The last append that checked for space found the disk full.
   bool disk_full_ = false;
   // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
   const Index last_at_startup_ = replica_.raft_log().last().index;
-  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

@@ -20,6 +20,8 @@
 #include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
+#include "server/group/data/trimmer.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
@@ -79,16 +81,79 @@ struct EraseAdmission::Trial {
   bool has_large_batch = false;
 };
 
-void EraseAdmission::admit(const EraseRequest& request, Decided decided,
-                           storage::FooterSet footers) {
+void EraseAdmission::erase(const EraseRequest& request, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting(replica_)));
+  // The client may have read the records from a follower that is ahead of this replica.
+  when_confirmed(replica_, request.deadline,
+                 [this, request,
+                  reply = std::move(reply)](const std::expected<Done, Refusal>& confirmed) mutable {
+                   if (!confirmed) return reply(confirmed);
+                   admit(request, std::move(reply));
+                 });
+}
+
+void EraseAdmission::admit(const EraseRequest& request, Reply<Done> reply) {
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting(replica_)));
+  if (const auto checked = check_shard(request); !checked) return reply(refuse(checked.error()));
+  check_records(request, [this, alive = lifetime_.flag(), request,
+                          reply = std::move(reply)](const Result<void>& admitted) mutable {
+    if (!*alive) return reply(std::unexpected(shutting_down()));
+    if (!replica_.admitting()) return reply(std::unexpected(not_admitting(replica_)));
+    // The shard may have changed while its batches were read.
+    const auto valid = admitted ? check_shard(request) : admitted;
+    if (!valid) return reply(refuse(valid.error()));
+    propose(request, std::move(reply));
+  });
+}
+
+Result<void> EraseAdmission::check_shard(const EraseRequest& request) const {
   const Shard* const shard = state_.find(request.shard);
+  if (shard == nullptr) return std::unexpected(state_.not_open(request.shard));
+  if (shard->compaction) return std::unexpected(deleted_only_by_compaction());
+  const Offset last(request.offsets.end_offset().value() - 1);
+  if (shard->successor && last >= shard->successor->first) {
+    return fail(Errc::kUnavailable, "the shard has moved; retry");
+  }
+  if (last >= shard->next) {
+    return fail(Errc::kOffsetOutOfRange,
+                fmt::format("offset {} is beyond the end of the shard ({}); nothing was erased",
+                            last.value(), shard->next.value()));
+  }
+  return {};
+}
+
+void EraseAdmission::propose(const EraseRequest& request, Reply<Done> reply) {
+  const auto is_erased = [this, key = request.shard, offsets = request.offsets] {
+    const Shard* const shard = state_.find(key);
+    return shard == nullptr || shard->erased.includes(offsets);
+  };
+  if (is_erased()) return reply(Done{});
+  const auto id = propose_(encode_erase_records(request.shard, request.offsets));
+  if (!id) return reply(refuse(id.error()));
+  in_flight_.push_back(
+      {.index = id->index, .shard = request.shard, .ranges = request.offsets.ranges().size()});
+  when_applied(
+      replica_, *id, request.deadline,
+      [is_erased, group = replica_.group(),
+       reply = std::move(reply)](const std::expected<Done, Refusal>& applied) mutable {
+        if (!applied || is_erased()) return reply(applied);
+        reply(refuse(Errc::kTooLarge,
+                     fmt::format("group {} has reached its limit of {} ranges of erased "
+                                 "offsets; erase whole periods of time, or trim the stream",
+                                 group.value(), ShardState::kErasedRangesMax)));
+      });
+}
+
+void EraseAdmission::check_records(const EraseRequest& request, Decided decided,
+                                   storage::FooterSet footers) {
+  if (!request.last_append) return compare(request, std::nullopt, std::move(decided));
+  const auto shard = store_.open(request.shard);
+  if (!shard) return decided(std::unexpected(shard.error().error));
   const Offset last(request.offsets.end_offset().value() - 1);
   // A trimmed record cannot be compared. Then all the offsets are trimmed, so none is readable.
-  if (!request.last_append || shard == nullptr || last < shard->start) {
-    return compare(request, request.last_append, std::move(decided));
-  }
+  if (last < shard->state().start) return compare(request, request.last_append, std::move(decided));
   if (shard->layout().source_of(last) == ShardSource::kTier) {
-    return reader_.tier().find_record(
+    return store_.tier().find_record(
         {.shard = request.shard, .from = last}, TierObjectKind::kBundle,
         {.account = request.account},
         [this, request, decided = std::move(decided)](const auto& found) mutable {
@@ -96,13 +161,14 @@ void EraseAdmission::admit(const EraseRequest& request, Decided decided,
           compare(request, found->time, std::move(decided));
         });
   }
-  const auto appended = reader_.history().append_time_at(request.shard, last, footers);
-  if (!footers.incomplete()) return compare(request, appended, std::move(decided));
-  footer_loader_.load(
+  if (const auto appended = shard->append_time_at(last, footers)) {
+    return compare(request, *appended, std::move(decided));
+  }
+  store_.footer_loader().load(
       std::move(footers),
       [this, request, decided = std::move(decided)](Result<storage::FooterSet> loaded) mutable {
         if (!loaded) return decided(std::unexpected(loaded.error()));
-        admit(request, std::move(decided), *std::move(loaded));
+        check_records(request, std::move(decided), *std::move(loaded));
       },
       request.account);
 }
@@ -141,11 +207,6 @@ void EraseAdmission::start_next(const std::string& account) {
   queue.pop_front();
   if (!queue.empty()) return read_next(queue.front());
   trials_.erase(account);
-}
-
-void EraseAdmission::proposed(const EraseRequest& request, Index index) {
-  in_flight_.push_back(
-      {.index = index, .shard = request.shard, .ranges = request.offsets.ranges().size()});
 }
 
 void EraseAdmission::read_next(const std::shared_ptr<Trial>& trial) {

@@ -11,15 +11,17 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/group/data/shard_reader.h"
-#include "server/group/footer_loader.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
@@ -32,24 +34,30 @@ namespace lignum::server {
 // time.
 class EraseAdmission {
  public:
-  using Decided = std::move_only_function<void(const Result<void>&)>;
+  // `propose` proposes a command that frees space. The references must outlive this object.
+  EraseAdmission(Replica& replica, Env& env, const Router& router, ShardStore& store,
+                 ShardReader& reader, std::function<Result<LogId>(Payload)> propose)
+      : replica_(replica),
+        env_(env),
+        router_(router),
+        state_(store.state()),
+        store_(store),
+        reader_(reader),
+        propose_(std::move(propose)) {}
 
-  EraseAdmission(Replica& replica, Env& env, const Router& router, const ShardState& state,
-                 ShardReader& reader)
-      : replica_(replica), env_(env), router_(router), state_(state), reader_(reader) {}
-
-  // Calls `decided` once, possibly after this object was destroyed. On success, the callback must
-  // propose the erasure before it returns, or not at all. The error is kTooLarge if a batch could
-  // not be rewritten or there are too many ranges, kTimeout at the request's deadline, kUnavailable
-  // after a concurrent erasure, kOtherHistory if the last record is not the one that the client has
-  // read, or that of a failed read.
-  void admit(const EraseRequest& request, Decided decided, storage::FooterSet footers = {});
-  // Notes that the erasure was proposed as the entry `index`.
-  void proposed(const EraseRequest& request, Index index);
+  // Erases records, and replies once this replica hides them. Nothing is erased after these errors:
+  //   kOffsetOutOfRange  an offset is not below the watermark
+  //   kOtherHistory      the last record is not the one that the client has read
+  //   kTooLarge          a batch could not be rewritten, or there are too many erased ranges
+  //   kTimeout           the batches could not be checked by the request's deadline
+  //   kUnavailable       other records of the shard are being erased, or the shard has moved
+  // It also fails like ShardReader::read() and when_applied().
+  void erase(const EraseRequest& request, Reply<Done> reply);
   // Forgets the proposals, because the replica no longer leads.
   void end() { in_flight_.clear(); }
 
  private:
+  using Decided = std::move_only_function<void(const Result<void>&)>;
   struct Trial;
   struct InFlight {
     Index index;
@@ -57,7 +65,15 @@ class EraseAdmission {
     std::size_t ranges = 0;
   };
 
-  // Continues admit() with the append time of the request's last record, if that was found.
+  // The steps of erase(), once the applied state is known to be current.
+  void admit(const EraseRequest& request, Reply<Done> reply);
+  [[nodiscard]] Result<void> check_shard(const EraseRequest& request) const;
+  // Calls `decided` once, possibly after this object was destroyed. On success, the callback must
+  // propose the erasure before it returns, or not at all.
+  void check_records(const EraseRequest& request, Decided decided, storage::FooterSet footers = {});
+  void propose(const EraseRequest& request, Reply<Done> reply);
+
+  // Continues check_records() with the append time of the request's last record, if that was found.
   void compare(const EraseRequest& request, std::optional<WallTime> appended, Decided decided);
   // Ends the first trial of the account.
   void start_next(const std::string& account);
@@ -72,11 +88,12 @@ class EraseAdmission {
   Env& env_;
   const Router& router_;
   const ShardState& state_;
+  ShardStore& store_;
   ShardReader& reader_;
+  const std::function<Result<LogId>(Payload)> propose_;
   std::vector<InFlight> in_flight_;
   // By account. Only the first trial of each is running.
   std::map<std::string, std::deque<std::shared_ptr<Trial>>> trials_;
-  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

@@ -24,6 +24,7 @@
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/group/data/retention_manager.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"
@@ -405,41 +406,44 @@ void Evictor::trim_shards() {
   const LogId applied = replica.applied();
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
   note_loosened_policies();
-  const auto table = table_;
   pass_->check_limit(accepted_limit(deps_.router));
-  const WallTime live_horizon = pass_->horizon;
-  const WallTime deleted_horizon = std::max(live_horizon, pass_->deleted_horizon);
-  const NodeId requester = pass_->requester;
-  const Epoch epoch = pass_->epoch;
-  const WallTime offload_horizon = std::max(live_horizon, pass_->offload_horizon);
-  const auto& shards = deps_.state.shards();
   storage::FooterSet footers = std::exchange(pass_->footers, {});
-  auto each = shards.lower_bound(pass_->next);
+  const Pass pass = *pass_;
+  const auto& shards = deps_.state.shards();
+  auto each = shards.lower_bound(pass.next);
+  storage::Lookup<bool> is_done = true;
   for (std::size_t count = 0; each != shards.end() && count < kShardsPerTickMax; ++each, ++count) {
-    const auto& [key, shard] = *each;
-    const WallTime horizon = table->is_deleted(key.stream) ? deleted_horizon : live_horizon;
-    bool is_done = true;
-    if (uses_tier(*table, key)) {
-      is_done = offload_shard(*table, key, offload_horizon, footers);
-    } else if (horizon != WallTime() && !is_loosened_since(key.stream, epoch)) {
-      // A horizon that did not count on a loosened stream may cover far more of its records than
-      // the requester needs, so such a stream waits for a later request. The horizon says how much
-      // the requester needs, and the policy how much it may have. The minimum age is a guarantee,
-      // so it holds even if the disk then fills.
-      const auto until = evictable_until(*table, key.stream, now);
-      is_done = !until || trim_shard(key, shard, std::min(horizon, *until), requester, footers);
-    }
+    const auto shard = deps_.store.open(each->first);
+    if (shard) is_done = free_shard(*shard, pass, now, footers);
     // The pass resumes at the shard that failed. If it skipped that one, the requester would stay
     // above its limit although the shard has records to give up.
-    if (!is_done) break;
+    if (!is_done.value_or(false)) break;
     footers.shrink();
   }
   if (each == shards.end()) {
     pass_.reset();
   } else if (pass_) {
     pass_->next = each->first;
-    if (footers.incomplete()) load_footer(std::move(footers));
+    if (!is_done.has_value()) load_footer(std::move(footers));
   }
+}
+
+storage::Lookup<bool> Evictor::free_shard(const ShardView& shard, const Pass& pass, const Now& now,
+                                          storage::FooterSet& footers) {
+  if (uses_tier(*table_, shard.key())) {
+    return offload_shard(shard, std::max(pass.horizon, pass.offload_horizon), footers);
+  }
+  const StreamId stream = shard.key().stream;
+  const WallTime horizon =
+      table_->is_deleted(stream) ? std::max(pass.horizon, pass.deleted_horizon) : pass.horizon;
+  // A horizon that did not count on a loosened stream may cover far more of its records than the
+  // requester needs, so such a stream waits for a later request.
+  if (horizon == WallTime() || is_loosened_since(stream, pass.epoch)) return true;
+  // The horizon says how much the requester needs, and the policy how much it may have. The minimum
+  // age is a guarantee, so it holds even if the disk then fills.
+  const auto until = evictable_until(*table_, stream, now);
+  if (!until) return true;
+  return trim_shard(shard, std::min(horizon, *until), pass.requester, footers);
 }
 
 void Evictor::load_footer(storage::FooterSet footers) {
@@ -451,39 +455,34 @@ void Evictor::load_footer(storage::FooterSet footers) {
     // The policies may have changed during the read, so they are confirmed again.
     continue_pass(deps_.env.now().monotonic);
   };
-  footer_loader_.load(std::move(footers), lifetime_.guard(resume));
+  deps_.store.footer_loader().load(std::move(footers), lifetime_.guard(resume));
 }
 
-bool Evictor::offload_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
-                            storage::FooterSet& footers) {
-  const auto until = offloadable_until(table, key, false);
+storage::Lookup<bool> Evictor::offload_shard(const ShardView& shard, WallTime horizon,
+                                             storage::FooterSet& footers) {
+  const auto until = offloadable_until(*table_, shard.key(), false);
   if (!until) return true;
-  const auto point =
-      find_offload(key, std::min(horizon, *until), deps_.state, deps_.history, footers);
-  if (footers.incomplete()) return false;
+  TRY_ASSIGN(point, find_offload(shard, std::min(horizon, *until), deps_.state, footers));
   // The evictable shards after this one must not wait for the store.
   if (!point || !deps_.trimmer.may_offload()) return true;
-  const auto id = deps_.trimmer.offload(key, *point);
+  const auto id = deps_.trimmer.offload(shard.key(), *point);
   if (id) last_trim_ = *id;
   return id.has_value();
 }
 
-bool Evictor::trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
-                         storage::FooterSet& footers) {
+storage::Lookup<bool> Evictor::trim_shard(const ShardView& view, WallTime until, NodeId requester,
+                                          storage::FooterSet& footers) {
+  const ShardKey key = view.key();
+  const Shard& shard = view.state();
   // Recovered metadata may have forgotten that the stream is compacted.
   if (shard.start == shard.next || shard.compaction || net::is_compacted_log(key)) return true;
-  // No result means that all records are old enough, so it must not rest on a missing footer.
-  const auto younger = deps_.history.find_time(key, until + Duration(1), footers);
-  if (footers.incomplete()) return false;
-  // The log also contains entries that are not applied yet, so the lookup can exceed `next`.
-  const Offset start = std::min(younger.value_or(shard.next), shard.next);
-  if (start <= shard.start) return true;
+  TRY_ASSIGN(start, view.first_after(until, footers));
+  if (start == shard.start) return true;
   if (!deps_.is_oldest(key)) {
     trim_older_sections(key, shard);
     return true;
   }
-  const auto last_trimmed = deps_.history.append_time_at(key, Offset(start.value() - 1), footers);
-  if (footers.incomplete()) return false;
+  TRY_ASSIGN(last_trimmed, view.append_time_at(Offset(start.value() - 1), footers));
   const auto id = deps_.trimmer.trim(
       key, start,
       {.kind = TrimCause::Kind::kDiskLimit,

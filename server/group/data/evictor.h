@@ -21,10 +21,9 @@
 #include "server/base/env.h"
 #include "server/group/data/log_maintenance.h"
 #include "server/group/data/retention_manager.h"
-#include "server/group/data/shard_history.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/disk_limit.h"
-#include "server/group/footer_loader.h"
 #include "server/group/router.h"
 #include "server/replica/replica.h"
 #include "server/state/shard/shard_state.h"
@@ -69,7 +68,7 @@ class Evictor {
     const AgeTracker& ages;
     LogMaintenance& maintenance;
     Trimmer& trimmer;
-    ShardHistory& history;
+    ShardStore& store;
     // True if no older section of the shard has records.
     std::function<bool(ShardKey)> is_oldest;
     // Runs the task on this reactor once the routing table is known to be current, or never.
@@ -164,11 +163,13 @@ class Evictor {
   // Trims the next shards of the pass. The routing table must be current.
   void trim_shards();
   void load_footer(storage::FooterSet footers);
-  // Both return false if the command could not be proposed, or if a footer is missing.
-  [[nodiscard]] bool trim_shard(ShardKey key, const Shard& shard, WallTime until, NodeId requester,
-                                storage::FooterSet& footers);
-  [[nodiscard]] bool offload_shard(const net::RoutingTable& table, ShardKey key, WallTime horizon,
-                                   storage::FooterSet& footers);
+  // These three return false if a command could not be proposed.
+  [[nodiscard]] storage::Lookup<bool> free_shard(const ShardView& shard, const Pass& pass,
+                                                 const Now& now, storage::FooterSet& footers);
+  [[nodiscard]] storage::Lookup<bool> trim_shard(const ShardView& view, WallTime until,
+                                                 NodeId requester, storage::FooterSet& footers);
+  [[nodiscard]] storage::Lookup<bool> offload_shard(const ShardView& shard, WallTime horizon,
+                                                    storage::FooterSet& footers);
   void trim_older_sections(ShardKey key, const Shard& shard) const;
 
   const Deps deps_;
@@ -202,7 +203,6 @@ class Evictor {
   MonotonicTime full_since_;
   // The last trim that this replica has proposed.
   LogId last_trim_;
-  FooterLoader footer_loader_{deps_.replica, deps_.env};
   Lifetime lifetime_;
 };
 

@@ -19,7 +19,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_history.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/data/tier_reader.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/router.h"
@@ -34,7 +34,6 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log_reader.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -156,11 +155,13 @@ Duration AgeTracker::publication_age(const Now& now) const {
                    confirmed - state_.ages().noted_at(published).value_or(confirmed)});
 }
 
-std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const ShardState& state,
-                                         ShardHistory& history, storage::FooterSet& footers) {
-  const Shard& shard = state.shards().at(key);
+storage::Lookup<std::optional<OffloadPoint>> find_offload(const ShardView& shard, WallTime until,
+                                                          const ShardState& state,
+                                                          storage::FooterSet& footers) {
+  const ShardKey key = shard.key();
   Offset end = state.offloadable_until(key);
-  if (end == shard.layout().log_start() || until <= shard.last_offloaded) return std::nullopt;
+  if (end == shard.layout().log_start() || until <= shard.state().last_offloaded)
+    return std::nullopt;
   // This needs no log, so it also makes the records readable that a survivor of a lost quorum
   // lacks.
   const TierRange& newest = state.tier().ranges(key, Offset(end.value() - 1)).front();
@@ -168,9 +169,10 @@ std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until, const Sha
       last && *last <= until && newest.end == end) {
     return OffloadPoint{.log_start = end, .last_offloaded = *last};
   }
-  end = std::min(end, history.find_time(key, until + Duration(1), footers).value_or(end));
+  TRY_ASSIGN(younger, shard.first_after(until, footers));
+  end = std::min(end, younger);
   if (end <= shard.layout().log_start()) return std::nullopt;
-  const auto last = history.append_time_at(key, Offset(end.value() - 1), footers);
+  TRY_ASSIGN(last, shard.append_time_at(Offset(end.value() - 1), footers));
   if (!last) return std::nullopt;
   return OffloadPoint{.log_start = end, .last_offloaded = *last};
 }
@@ -180,7 +182,7 @@ RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState&
                                    const std::function<bool(Payload)>& propose,
                                    std::function<bool(ShardKey)> is_oldest,
                                    std::function<void(Task)> when_current, Trimmer& trimmer,
-                                   ShardHistory& history)
+                                   ShardStore& store)
     : replica_(replica),
       env_(env),
       state_(state),
@@ -189,7 +191,7 @@ RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState&
       is_oldest_(std::move(is_oldest)),
       when_current_(std::move(when_current)),
       trimmer_(trimmer),
-      history_(history),
+      store_(store),
       ages_(replica, state, propose) {}
 
 MonotonicTime RetentionManager::on_timer(const Now& now) {
@@ -231,14 +233,18 @@ void RetentionManager::find_trims(std::vector<ShardKey> keys) {
   checking_ = true;
   const auto due = std::make_shared<Due>();
   const std::size_t count = keys.size();
-  auto check = [this, due, keys = std::move(keys)](std::size_t index, storage::FooterSet& footers) {
-    const auto trim = check_shard(keys[index], footers);
-    const auto offload = check_offload(keys[index], footers);
-    // A lookup that lacked a footer has returned an inexact result. The loader reads the footer and
-    // repeats this call, with the state as it is then.
-    if (footers.incomplete()) return;
+  auto check = [this, due, keys = std::move(keys)](
+                   std::size_t index, storage::FooterSet& footers) -> storage::Lookup<void> {
+    const auto shard = store_.open(keys[index]);
+    if (!shard) {
+      sizes_.forget(keys[index]);
+      return {};
+    }
+    TRY_ASSIGN(trim, check_shard(*shard, footers));
+    TRY_ASSIGN(offload, check_offload(*shard, footers));
     if (trim) due->trims.push_back(*trim);
     if (offload) due->offloads.push_back(*offload);
+    return {};
   };
   // After an error, the remaining shards wait for their next turn.
   auto confirm = [this, due](const Result<void>& /*outcome*/) {
@@ -250,33 +256,32 @@ void RetentionManager::find_trims(std::vector<ShardKey> keys) {
     // (invariant E9).
     when_current_(lifetime_.guard([this, due] { trim_confirmed(*due); }));
   };
-  footer_loader_.for_each(count, std::move(check), lifetime_.guard(std::move(confirm)));
+  store_.footer_loader().for_each(count, std::move(check), lifetime_.guard(std::move(confirm)));
 }
 
-std::optional<RetentionManager::DueTrim> RetentionManager::check_shard(
-    ShardKey key, storage::FooterSet& footers) {
-  const Shard* const found = state_.find(key);
-  if (found == nullptr || found->compaction) return std::nullopt;
-  const Shard& shard = *found;
+storage::Lookup<std::optional<RetentionManager::DueTrim>> RetentionManager::check_shard(
+    const ShardView& view, storage::FooterSet& footers) {
+  const Shard& shard = view.state();
+  if (shard.compaction) return std::nullopt;
   const Now now = env_.now();
-  const Offset fitting = size_limit_start(key, shard, now, footers);
+  TRY_ASSIGN(fitting, size_limit_start(view, now, footers));
   // The size was reported first, because a section counts toward its stream's limit even if it
   // cannot be trimmed yet. Trimming any but the oldest would leave a hole (invariant H4).
-  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(key)) return std::nullopt;
-  // The log alone would take all offloaded records for older than any time, and the trim would
-  // delete the shard's whole tier. The lookup therefore uses the history (invariant E13).
-  const RetentionView view{
+  if (shard.start == shard.next || !replica_.admitting() || !is_oldest_(view.key()))
+    return std::nullopt;
+  const RetentionView lookups{
       .appended_before = [this, &now](std::int64_t ms) { return ages_.appended_before(ms, now); },
-      .find_time = [&](WallTime time) { return history_.find_time(key, time, footers); },
-      .fitting = fitting};
-  const auto start = retention_start(shard, view);
+      .first_after = [&](WallTime time) { return view.first_after(time, footers); }};
+  TRY_ASSIGN(young, age_limit_start(shard, lookups));
+  const auto start = retention_start(shard, young, fitting);
   if (!start) return std::nullopt;
-  const bool for_age = age_limit_start(shard, view) == *start;
-  return DueTrim{.key = key,
+  const bool for_age = young == *start;
+  TRY_ASSIGN(last_trimmed, view.append_time_at(Offset(start->value() - 1), footers));
+  return DueTrim{.key = view.key(),
                  .start = *start,
                  .kind = for_age ? TrimCause::Kind::kAge : TrimCause::Kind::kSize,
                  .limit = for_age ? shard.retention_ms : shard.retention_bytes,
-                 .last_trimmed = history_.append_time_at(key, Offset(start->value() - 1), footers)};
+                 .last_trimmed = last_trimmed};
 }
 
 std::int64_t RetentionManager::local_retention_ms(StreamId stream) const {
@@ -285,14 +290,13 @@ std::int64_t RetentionManager::local_retention_ms(StreamId stream) const {
   return route == nullptr ? -1 : route->local_retention_ms.value_or(-1);
 }
 
-std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
-    ShardKey key, storage::FooterSet& footers) const {
+storage::Lookup<std::optional<RetentionManager::DueOffload>> RetentionManager::check_offload(
+    const ShardView& shard, storage::FooterSet& footers) const {
   const WallTime published = state_.tier().version();
-  if (published == WallTime() || !replica_.admitting() || state_.find(key) == nullptr)
-    return std::nullopt;
+  if (published == WallTime() || !replica_.admitting()) return std::nullopt;
   const Now now = env_.now();
   const Duration publication_age = ages_.publication_age(now);
-  const std::int64_t age_ms = local_retention_ms(key.stream);
+  const std::int64_t age_ms = local_retention_ms(shard.key().stream);
   const auto old_until = age_ms < 0 ? std::nullopt : ages_.appended_before(age_ms, now);
   if (!old_until) return std::nullopt;
   // The records must also have had that age at the last publication. Otherwise more and more of
@@ -302,9 +306,9 @@ std::optional<RetentionManager::DueOffload> RetentionManager::check_offload(
       published - age_ms * kMillisecond,
       ages_.appended_before(age_ms + to_millis(publication_age), now).value_or(WallTime::min()));
   const WallTime until = std::min(*old_until, old_until_at_publication);
-  const auto point = find_offload(key, until, state_, history_, footers);
+  TRY_ASSIGN(point, find_offload(shard, until, state_, footers));
   if (!point) return std::nullopt;
-  return DueOffload{.key = key, .point = *point, .local_retention_ms = age_ms};
+  return DueOffload{.key = shard.key(), .point = *point, .local_retention_ms = age_ms};
 }
 
 void RetentionManager::offload_confirmed(const std::vector<DueOffload>& due) {
@@ -354,50 +358,20 @@ void RetentionManager::trim_confirmed(const Due& due) {
   }
 }
 
-Offset RetentionManager::size_limit_start(ShardKey key, const Shard& shard, const Now& now,
-                                          storage::FooterSet& footers) {
-  if (shard.retention_bytes < 0 || !replica_.admitting() || history_.is_ambiguous(key)) {
+storage::Lookup<Offset> RetentionManager::size_limit_start(const ShardView& shard, const Now& now,
+                                                           storage::FooterSet& footers) {
+  const ShardKey key = shard.key();
+  if (shard.state().retention_bytes < 0 || !replica_.admitting()) {
     sizes_.forget(key);
-    return shard.start;
+    return shard.state().start;
   }
-  const auto limit = static_cast<std::uint64_t>(shard.retention_bytes);
-  const storage::LogReader& log = replica_.log();
+  const auto limit = static_cast<std::uint64_t>(shard.state().retention_bytes);
   // The limit applies to the whole stream, so the metadata leader chooses the cut. The shard is
   // measured as if it were already trimmed there, or the same excess would be deleted twice.
   const WallTime cut = sizes_.cut(key, limit);
-  const Offset offloaded = offloaded_after(cut, shard, state_.tier().ranges(key, shard.start));
-  const bool keeps_offloaded = offloaded < shard.layout().log_start();
-  // The first local record that remains.
-  const Offset start =
-      cut == WallTime() || keeps_offloaded
-          ? shard.layout().log_start()
-          : std::clamp(history_.find_time(key, cut + Duration(1), footers).value_or(shard.next),
-                       shard.layout().log_start(), shard.next);
-  // If a footer is unreadable or does not fit into the set, `start` may be too low. The records up
-  // to the cut would then count again, and the stream would lose others in their place.
-  const bool past_cut = cut == WallTime() || start == shard.next ||
-                        history_.append_time_at(key, start, footers) > cut;
-  const storage::ShardBytes trimmed_bytes = log.shard_bytes_below(key, start, footers);
-  const SizeView view{
-      .start = start,
-      .next = shard.next,
-      .bytes_below = [&](Offset offset) -> std::optional<std::uint64_t> {
-        const auto below = log.shard_bytes_below(key, offset, footers);
-        if (!past_cut || !below.exact || !trimmed_bytes.exact) return std::nullopt;
-        return below.bytes - std::min(below.bytes, trimmed_bytes.bytes);
-      },
-      .time_at = [&](Offset offset) { return history_.append_time_at(key, offset, footers); },
-      .middle_segment_end =
-          [&](Offset from, Offset to) {
-            return log.middle_segment_end(key, {.from = from, .to = to});
-          }};
-  const std::uint64_t retained = sizes_.retained(key, limit);
-  auto size = keeps_offloaded
-                  ? measure_with_tier(retained, view, shard, state_.tier().ranges(key, offloaded))
-                  : measure_shard(retained, view);
-  if (footers.incomplete()) return shard.start;
-  sizes_.report({.key = key, .cut = cut, .size = std::move(size)}, limit, now.monotonic);
-  return keeps_offloaded ? offloaded : start;
+  TRY_ASSIGN(rest, shard.measure_after(cut, sizes_.retained(key, limit), footers));
+  sizes_.report({.key = key, .cut = cut, .size = std::move(rest.size)}, limit, now.monotonic);
+  return rest.start;
 }
 
 }  // namespace lignum::server

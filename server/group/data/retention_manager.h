@@ -19,9 +19,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_history.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/data/trimmer.h"
-#include "server/group/footer_loader.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"
@@ -71,12 +70,10 @@ class AgeTracker {
   WallTime led_from_;
 };
 
-// Returns how far the open shard `key` can offload the records that were appended up to `until`, or
-// nullopt if not at all. The result is valid only if `footers` stays complete.
-[[nodiscard]] std::optional<OffloadPoint> find_offload(ShardKey key, WallTime until,
-                                                       const ShardState& state,
-                                                       ShardHistory& history,
-                                                       storage::FooterSet& footers);
+// Returns how far a shard of `state` can offload the records that were appended up to `until`, or
+// nullopt if not at all.
+[[nodiscard]] storage::Lookup<std::optional<OffloadPoint>> find_offload(
+    const ShardView& shard, WallTime until, const ShardState& state, storage::FooterSet& footers);
 
 // Enforces retention in a data group.
 //
@@ -98,7 +95,7 @@ class RetentionManager {
   RetentionManager(Replica& replica, Env& env, const ShardState& state, const Router& router,
                    SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
                    std::function<bool(ShardKey)> is_oldest, std::function<void(Task)> when_current,
-                   Trimmer& trimmer, ShardHistory& history);
+                   Trimmer& trimmer, ShardStore& store);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -132,9 +129,10 @@ class RetentionManager {
 
   void check_shards();
   void find_trims(std::vector<ShardKey> keys);
-  [[nodiscard]] std::optional<DueTrim> check_shard(ShardKey key, storage::FooterSet& footers);
-  [[nodiscard]] std::optional<DueOffload> check_offload(ShardKey key,
-                                                        storage::FooterSet& footers) const;
+  [[nodiscard]] storage::Lookup<std::optional<DueTrim>> check_shard(const ShardView& view,
+                                                                    storage::FooterSet& footers);
+  [[nodiscard]] storage::Lookup<std::optional<DueOffload>> check_offload(
+      const ShardView& shard, storage::FooterSet& footers) const;
   // Returns -1 if the stream does not offload records.
   [[nodiscard]] std::int64_t local_retention_ms(StreamId stream) const;
   // Proposes what the routing table, which must be current, also allows.
@@ -142,8 +140,8 @@ class RetentionManager {
   void offload_confirmed(const std::vector<DueOffload>& due);
   // Leader only: reports the shard's size if its stream has a limit. Returns the first offset to
   // keep.
-  Offset size_limit_start(ShardKey key, const Shard& shard, const Now& now,
-                          storage::FooterSet& footers);
+  [[nodiscard]] storage::Lookup<Offset> size_limit_start(const ShardView& shard, const Now& now,
+                                                         storage::FooterSet& footers);
 
   Replica& replica_;
   Env& env_;
@@ -153,7 +151,7 @@ class RetentionManager {
   std::function<bool(ShardKey)> is_oldest_;
   std::function<void(Task)> when_current_;
   Trimmer& trimmer_;
-  ShardHistory& history_;
+  ShardStore& store_;
   AgeTracker ages_;
   MonotonicTime next_tick_;
   // True while find_trims() waits for a footer.
@@ -167,7 +165,6 @@ class RetentionManager {
   // The last trim that was proposed, and the ticks with due trims since the last confirmation.
   LogId last_trim_;
   std::int64_t unconfirmed_ticks_ = 0;
-  FooterLoader footer_loader_{replica_, env_};
   Lifetime lifetime_;
 };
 

@@ -1,8 +1,8 @@
 #pragma once
 
-// The interface through which a ShardReader runs a search. A search returns the record batches that
-// may match a query, or aggregates the matches. A job is a bounded part of that work for one or
-// more shards, on a thread of the search pool. The services implement the interface
+// The interface through which the ShardSearcher runs a search. A search returns the record batches
+// that may match a query, or aggregates the matches. A job is a bounded part of that work for one
+// or more shards, on a thread of the search pool. The services implement the interface
 // (server/service/search.h), because they know the caller and its query.
 
 #include <functional>

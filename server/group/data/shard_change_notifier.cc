@@ -12,7 +12,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_reader.h"
+#include "server/group/data/long_polls.h"
 #include "server/group/data/tail_pacer.h"
 #include "server/group/requests.h"
 
@@ -60,8 +60,7 @@ bool ShardChangeNotifier::must_hold(const WatchRequest& request) {
   const WallTime closed_time = position();
   const bool has_backlog = journal_.size() > kHeldEntriesMax &&
                            request.since < journal_[journal_.size() - kHeldEntriesMax].append_time;
-  return request.since < closed_time && !has_backlog &&
-         !reader_.pacer().admit(std::nullopt, closed_time);
+  return request.since < closed_time && !has_backlog && !pacer_.admit(std::nullopt, closed_time);
 }
 
 void ShardChangeNotifier::hold(Parked watch) {
@@ -76,7 +75,7 @@ void ShardChangeNotifier::hold(Parked watch) {
                  reply = std::move(watch.reply)]() mutable {
     evaluate(std::move(request), std::move(reply));
   };
-  reader_.pacer().hold(std::move(poll));
+  pacer_.hold(std::move(poll));
 }
 
 void ShardChangeNotifier::evaluate(WatchRequest request, Reply<WatchOutcome> reply) {
@@ -87,7 +86,7 @@ void ShardChangeNotifier::evaluate(WatchRequest request, Reply<WatchOutcome> rep
       request.deadline <= now.monotonic || request.is_canceled()) {
     return reply(std::move(outcome));
   }
-  if (auto refusal = reader_.wait_refusal(request.close, now)) {
+  if (auto refusal = closed_time_.wait_refusal(request.close, now)) {
     return reply(std::unexpected(*std::move(refusal)));
   }
   const std::optional<WallTime> close = request.close;
@@ -105,7 +104,7 @@ void ShardChangeNotifier::evaluate(WatchRequest request, Reply<WatchOutcome> rep
                        .arrival = now.monotonic});
     replica_.wake_by(earliest_deadline_);
   }
-  if (close) reader_.request_closed_time(*close);
+  if (close) closed_time_.request(*close);
 }
 
 void ShardChangeNotifier::on_applied(WallTime append_time, std::optional<ShardKey> changed) {
@@ -134,7 +133,7 @@ void ShardChangeNotifier::schedule_wake() {
 void ShardChangeNotifier::wake() {
   if (entries_since_resume_ >= kHeldEntriesMax) {
     entries_since_resume_ = 0;
-    reader_.pacer().resume_if([](const TailPacer::Poll& poll) { return !poll.subject; });
+    pacer_.resume_if([](const TailPacer::Poll& poll) { return !poll.subject; });
   }
   for (Parked& parked : std::exchange(parked_, {})) {
     if (must_hold(parked.request)) {
@@ -149,7 +148,7 @@ void ShardChangeNotifier::wake() {
 
 std::optional<MonotonicTime> ShardChangeNotifier::on_timer(const Now& now) {
   if (next_cancel_scan_ <= now.monotonic) {
-    next_cancel_scan_ = now.monotonic + ShardReader::kCancelScanSpacing;
+    next_cancel_scan_ = now.monotonic + LongPolls::kCancelScanSpacing;
     const auto is_canceled = [](const Parked& parked) { return parked.request.is_canceled(); };
     if (std::ranges::any_of(parked_, is_canceled)) wake();
   }

@@ -20,7 +20,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_reader.h"
+#include "server/group/data/closed_time_proposer.h"
+#include "server/group/data/tail_pacer.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 
@@ -73,9 +74,9 @@ class ShardChangeNotifier {
   // The journal is freed when it has not been used for this long.
   static constexpr Duration kRetain = 60 * kSecond;
 
-  // All three must outlive the feed.
-  ShardChangeNotifier(Replica& replica, Env& env, ShardReader& reader)
-      : replica_(replica), env_(env), reader_(reader) {}
+  // The arguments must outlive the feed.
+  ShardChangeNotifier(Replica& replica, Env& env, ClosedTimeProposer& closed_time, TailPacer& pacer)
+      : replica_(replica), env_(env), closed_time_(closed_time), pacer_(pacer) {}
 
   // Returns the closed time, and starts the journal so that a watch can continue from there.
   WallTime position();
@@ -123,7 +124,8 @@ class ShardChangeNotifier {
 
   Replica& replica_;
   Env& env_;
-  ShardReader& reader_;
+  ClosedTimeProposer& closed_time_;
+  TailPacer& pacer_;
   // Consecutive entries up to the last applied one. Empty while the feed is not used.
   std::deque<Change> journal_;
   MonotonicTime retain_until_;

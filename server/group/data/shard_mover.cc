@@ -25,7 +25,7 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/waiters.h"
-#include "server/group/data/shard_reader.h"
+#include "server/group/data/closed_time_proposer.h"
 #include "server/group/requests.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"
@@ -346,7 +346,7 @@ void ShardMover::offer(WallTime append_time, MonotonicTime deadline, Reply<Done>
   }
   // Accepting the shard would push this group's append times ahead of the clock.
   if (append_time >
-      std::max(deps_.env.now().wall, replica.last_append_time()) + ShardReader::kSkewMax) {
+      std::max(deps_.env.now().wall, replica.last_append_time()) + ClosedTimeProposer::kSkewMax) {
     return refuse_for(Errc::kSkew, "the shard's append times are ahead of its clock");
   }
   switch (replica.space(0)) {
@@ -373,24 +373,12 @@ void ShardMover::take(Payload command, MonotonicTime deadline, Reply<Done> reply
   if (deps_.state.find(stored) != nullptr) {
     return reply(Done{});
   }
-  if (stays_closed(stored)) return reply(refuse(dropped_shard_error(stored)));
+  if (deps_.store.stays_closed(stored)) return reply(refuse(dropped_shard_error(stored)));
   // Appends to the shard wait for this entry, so it may use the reserve of a full disk. Its append
   // time must follow the seal even if this node's clock is behind, or a merged tail would return
   // the new records before the old ones (invariant H2).
   reply_when_applied(deps_.propose(std::move(command), EntryUse::kFreesSpace, after + Duration(1)),
                      deadline, std::move(reply));
-}
-
-bool ShardMover::stays_closed(ShardKey stored) const {
-  // A follower can have batches of a section whose opening it has yet to apply.
-  if (!deps_.replica.admitting() || deps_.state.find(stored) != nullptr) return false;
-  // A drop at feature level 1 leaves no trace but the records that have yet to be purged.
-  const auto has_batches = [this](ShardKey key) {
-    storage::FooterSet none;
-    return deps_.replica.log().find_time(key, WallTime(), none).has_value();
-  };
-  return deps_.state.was_dropped(stored) || has_batches(stored) ||
-         has_batches(net::compacted_log_of(stored));
 }
 
 void ShardMover::reply_when_applied(const Result<LogId>& id, MonotonicTime deadline,

@@ -21,6 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/group/data/shard_store.h"
 #include "server/group/data/trimmer.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
@@ -69,6 +70,7 @@ class ShardMover {
     Replica& replica;
     Env& env;
     const ShardState& state;
+    const ShardStore& store;
     // The leader's check of incoming batches, which the mover informs of each proposed seal.
     Admission& admission;
     // Provides the cluster metadata, and sends requests to other groups.
@@ -110,10 +112,8 @@ class ShardMover {
   // append time, is too far ahead of this node's clock.
   void offer(WallTime append_time, MonotonicTime deadline, Reply<Done> reply);
   // Proposes, in the new group, the TakeShard command that the old group has sent. Replies once the
-  // section is open, immediately if it already is. Refuses a section that stays_closed().
+  // section is open, immediately if it already is. Refuses if ShardStore::stays_closed().
   void take(Payload command, MonotonicTime deadline, Reply<Done> reply);
-  // True if the leader must not open the section, because the group has dropped it (invariant G2).
-  [[nodiscard]] bool stays_closed(ShardKey stored) const;
   // Wraps `reply` so that a success is delayed until a proposed seal of the section, if there is
   // one, has been applied. It becomes a failure if that has not happened by `deadline`.
   [[nodiscard]] Reply<Done> after_seal(ShardKey stored, MonotonicTime deadline, Reply<Done> reply);

@@ -24,7 +24,7 @@
 
 namespace lignum::server {
 
-// Owned by a ShardReader; called on its reactor. It does not know which polls come from the same
+// Owned by a DataGroup; called on its reactor. It does not know which polls come from the same
 // reader, so it needs nothing from the clients or their protocols.
 class TailPacer {
  public:

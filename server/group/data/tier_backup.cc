@@ -40,23 +40,27 @@ WallTime published_until(const TierTable& tier) {
 
 // True if the tier `next` was copied from another history of the shard than the log has. The tier
 // version cannot tell, because a forced recovery may leave it as it was.
-bool contradicts_log(const DataGroup& group, const TierTable& next, ShardKey key,
-                     storage::FooterSet& footers) {
+storage::Lookup<bool> contradicts_log(DataGroup& group, const TierTable& next, ShardKey key,
+                                      storage::FooterSet& footers) {
   const Shard* const shard = group.state().find(key);
   if (shard == nullptr) return false;
   const TierTable& old = group.state().tier();
+  // The log itself is compared, even for a shard that ShardStore does not serve.
+  const auto logged_time = [&](Offset offset) {
+    return footers.checked(group.replica().log().append_time_at(key, offset, footers));
+  };
   const auto ranges = next.ranges(key, shard->layout().log_start());
   // Two histories that have a batch in common also have all earlier ones.
   if (!ranges.empty() && ranges.back().last_append > published_until(old)) {
     const Offset newest(ranges.back().end.value() - 1);
-    const auto time = group.history().append_time_at(key, newest, footers);
+    TRY_ASSIGN(time, logged_time(newest));
     if (time && *time != ranges.back().last_append) return true;
   }
   // The other history may lack records of this one, for example because of a trim. No later backup
   // would copy them, since it begins where the tier ends.
   const Offset end = next.covered_until(key, shard->layout().log_start());
   if (end >= shard->next) return false;
-  const auto time = group.history().append_time_at(key, end, footers);
+  TRY_ASSIGN(time, logged_time(end));
   return time && *time <= published_until(next) &&
          (*time > published_until(old) || old.covered_until(key, end) > end);
 }
@@ -87,11 +91,13 @@ void check_and_publish(DataGroup& group, schema::PublishBundles command, Monoton
       std::make_shared<bool>(published_until(next) > group.replica().closed_time());
   std::vector<ShardKey> keys;
   for (const auto& [key, shard] : state.shards()) keys.push_back(key);
-  group.footer_loader().for_each(
+  group.store().footer_loader().for_each(
       keys.size(),
-      [&group, next = std::move(next), keys, differs](std::size_t i, storage::FooterSet& footers) {
-        if (contradicts_log(group, next, keys[i], footers) && !footers.incomplete())
-          *differs = true;
+      [&group, next = std::move(next), keys, differs](
+          std::size_t i, storage::FooterSet& footers) -> storage::Lookup<void> {
+        TRY_ASSIGN(contradicts, contradicts_log(group, next, keys[i], footers));
+        if (contradicts) *differs = true;
+        return {};
       },
       [&group, command = std::move(command), deadline, differs,
        reply = std::move(reply)](const Result<void>& checked) mutable {
@@ -167,7 +173,7 @@ void read_published(DataGroup& group, std::span<const BundleRecordPtr> records,
   request.until = std::min(request.until, wall_time(record->until_us()));
   if (found == records.end())
     return reply(GroupBatches{.batches = {}, .next_after = request.until});
-  group.tier_reader().load(
+  group.store().tier().load(
       {.kind = record->has_copy() ? TierObjectKind::kSublist : TierObjectKind::kBundle,
        .record = record},
       {.deadline = request.deadline},

@@ -49,7 +49,7 @@ struct TierTarget {
   WallTime at = WallTime::min();
 };
 
-// Owned by a ShardReader, and used on its reactor. Each reply is called once, and within the call
+// Owned by a ShardStore, and used on its reactor. Each reply is called once, and within the call
 // if the cache has the objects. The state may have changed by then.
 //
 // Whatever is wrong with the store or an object, the error is kUnavailable: any other code could

@@ -24,6 +24,12 @@
 
 namespace lignum::server {
 
+// The error for a trim or an erasure of a compacted shard. The node that took the request may not
+// know yet that the stream is compacted.
+[[nodiscard]] inline Error deleted_only_by_compaction() {
+  return {Errc::kInvalidArgument, "the shard is compacted, so only compaction deletes its records"};
+}
+
 // Fails with kOffsetOutOfRange if a client's trim would end beyond the shard.
 [[nodiscard]] Result<void> check_trim_offset(const Shard& shard, Offset before);
 

@@ -14,27 +14,22 @@
 #include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
-Offset age_limit_start(const Shard& shard, const RetentionView& view) {
+storage::Lookup<Offset> age_limit_start(const Shard& shard, const RetentionView& view) {
   if (shard.retention_ms < 0) return shard.start;
   const auto expired_until = view.appended_before(shard.retention_ms);
   // Only an age note proves that a record is old. There is deliberately no fallback to the wall
   // clock, which could delete the whole shard if it is wrong.
   if (!expired_until) return shard.start;
-  // If no record is that young, all are deleted. The lookup searches the log, which also contains
-  // entries that are not applied yet, so its result can exceed `next` and must be capped.
-  const Offset first_retained = view.find_time(*expired_until + Duration(1)).value_or(shard.next);
-  return std::max(shard.start, std::min(first_retained, shard.next));
+  return view.first_after(*expired_until);
 }
 
-std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view) {
-  if (shard.start == shard.next) return std::nullopt;
-  Offset start = age_limit_start(shard, view);
-  start = std::max(start, view.fitting);
+std::optional<Offset> retention_start(const Shard& shard, Offset young, Offset fitting) {
   // Entries in flight are at or above `next`, and are not subject to retention yet.
-  start = std::min(start, shard.next);
+  const Offset start = std::min(std::max(young, fitting), shard.next);
   return start > shard.start ? std::optional(start) : std::nullopt;
 }
 

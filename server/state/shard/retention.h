@@ -14,6 +14,7 @@
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/tier_table.h"
+#include "storage/log/footer_set.h"
 
 namespace lignum::server {
 
@@ -22,19 +23,20 @@ struct RetentionView {
   // Returns the highest append time of the records that are at least this old
   // (record_age_tracker.h). Empty if unknown.
   std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
-  // Returns the first offset appended at or after this time. Empty if every record is older.
-  std::function<std::optional<Offset>(WallTime)> find_time;
-  // The first offset to keep so that the stream stays within its size limit
-  // (server/group/size_retention_state.h).
-  Offset fitting;
+  // As ShardView::first_after().
+  std::function<storage::Lookup<Offset>(WallTime)> first_after;
 };
 
 // Returns the first offset that is young enough to keep, or the shard's start if no record is too
 // old.
-[[nodiscard]] Offset age_limit_start(const Shard& shard, const RetentionView& view);
+[[nodiscard]] storage::Lookup<Offset> age_limit_start(const Shard& shard,
+                                                      const RetentionView& view);
 
-// Returns the new first offset of the shard, or nothing if no record must be deleted.
-[[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, const RetentionView& view);
+// Returns the new first offset of the shard, or nothing if no record must be deleted. `young` is
+// from age_limit_start(), and `fitting` is the first offset to keep so that the stream stays within
+// its size limit (server/group/size_retention_state.h).
+[[nodiscard]] std::optional<Offset> retention_start(const Shard& shard, Offset young,
+                                                    Offset fitting);
 
 // The arguments of OffloadShard.
 struct OffloadPoint {

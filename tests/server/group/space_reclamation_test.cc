@@ -129,7 +129,7 @@ TEST_F(SpaceTest, FirstLevelReopensOnlyShardWithoutRecordsAndKeepsItsNewOnes) {
     group.open_shards({{.key = old}, {.key = key}}, MonotonicTime::max(),
                       [](const auto& done) { EXPECT_TRUE(done); });
   });
-  on_group([&](const DataGroup& group) { EXPECT_FALSE(group.shard_status(old).has_value()); });
+  on_group([&](DataGroup& group) { EXPECT_FALSE(group.store().status(old).has_value()); });
   fill(stream);
   on_group([](const DataGroup& group) { EXPECT_GE(group.status().usage.live_bytes, 64U * 8000); });
 }
@@ -154,7 +154,7 @@ TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
   }
   std::optional<Errc> outcome;
   const auto sent = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
-    EXPECT_TRUE(group.shard_status(dropped).has_value());
+    EXPECT_TRUE(group.store().status(dropped).has_value());
     net::RoutingTable without_streams;
     without_streams.set_next_stream(StreamId(stream + 1));
     group.reconcile(wanted, without_streams, MonotonicTime::max(), [&outcome](const auto& done) {
@@ -164,8 +164,8 @@ TEST_F(SpaceTest, DropsShardEvenIfOpeningOthersLacksSpace) {
   ASSERT_TRUE(sent);
   node->world.advance(kSecond);
   EXPECT_EQ(outcome, Errc::kNoSpace);
-  const auto look = node->host().router().on_group(GroupId(1), [&](const DataGroup& group) {
-    EXPECT_FALSE(group.shard_status(dropped).has_value());
+  const auto look = node->host().router().on_group(GroupId(1), [&](DataGroup& group) {
+    EXPECT_FALSE(group.store().status(dropped).has_value());
   });
   ASSERT_TRUE(look);
   node->world.run();

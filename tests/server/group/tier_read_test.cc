@@ -19,14 +19,12 @@
 #include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/shard_history.h"
 #include "server/group/data/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/offset_set.h"
 #include "storage/log/footer_set.h"
-#include "storage/log/log_reader.h"
 #include "tests/server/manual_tier.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -217,8 +215,8 @@ TEST_F(TierReadTest, OneAccountGetsHalfOfTheDownloads) {
   for (char i = 0; i < 100; ++i) {
     auto record = std::make_shared<schema::BundleRecord>();
     record->mutable_object()->mutable_sha256()->assign(32, i);
-    tier->group().tier_reader().prefetch({.kind = TierObjectKind::kBundle, .record = record},
-                                         i < 99 ? "greedy" : "other");
+    tier->group().store().tier().prefetch({.kind = TierObjectKind::kBundle, .record = record},
+                                          i < 99 ? "greedy" : "other");
   }
   EXPECT_EQ(tier->cache->stats().downloads, TierCache::kDownloadsMax / 2 + 1);
 }
@@ -247,7 +245,7 @@ TEST_F(TierReadTest, UserOverAQuotaGetsOnlyCachedObjects) {
 
 TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
   const auto abandon = [this](std::size_t bundle, const char* account) {
-    tier->group().tier_reader().load(
+    tier->group().store().tier().load(
         {.kind = TierObjectKind::kBundle,
          .record = std::make_shared<schema::BundleRecord>(tier->bundles[bundle])},
         {.account = account, .deadline = MonotonicTime()}, [](const auto& /*object*/) {});
@@ -264,22 +262,22 @@ TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
   EXPECT_EQ(abandon(1, "eve"), 3U);
 }
 
-TEST_F(TierReadTest, HistoryIsNeverAheadAndCatchesUp) {
+TEST_F(TierReadTest, LookupByTimeIsNeverAheadAndCatchesUp) {
   tier->offload(kOffloaded);
-  const auto env = node->world.make_env();
-  ShardHistory history(
-      [this]() -> const storage::LogReader& { return tier->group().replica().log(); }, *env,
-      tier->group().state(), tier->group().tier_reader());
   storage::FooterSet footers;
+  const auto shard = [this] { return tier->group().store().open(tier->key).value(); };
+  const auto first_of = [&](std::size_t batch) {
+    return shard().first_after(tier->time_of(batch) - Duration(1), footers).value();
+  };
   // The time goes back if the retention is extended.
   for (const std::size_t i : {1U, 2U, 7U, 3U, 8U, 10U}) {
-    EXPECT_LE(history.find_time(tier->key, tier->time_of(i), footers), Offset(2 * i));
+    EXPECT_LE(first_of(i), Offset(2 * i));
     node->world.advance(2 * kSecond);
-    EXPECT_EQ(history.find_time(tier->key, tier->time_of(i), footers), Offset(2 * i));
-    EXPECT_EQ(history.append_time_at(tier->key, Offset(2 * i - 1), footers), tier->time_of(i - 1));
+    EXPECT_EQ(first_of(i), Offset(2 * i));
+    EXPECT_EQ(shard().append_time_at(Offset(2 * i - 1), footers).value(), tier->time_of(i - 1));
   }
   node->host().resources().tier_cache = nullptr;
-  EXPECT_EQ(history.find_time(tier->key, tier->time_of(6), footers), Offset(8));
+  EXPECT_EQ(first_of(6), Offset(8));
 }
 
 }  // namespace

@@ -17,8 +17,8 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
+#include "server/group/data/read_limits.h"
 #include "server/group/data/shard_change_notifier.h"
-#include "server/group/data/shard_reader.h"
 #include "server/group/data/tail_pacer.h"
 #include "server/group/requests.h"
 #include "tests/server/batches.h"
@@ -57,7 +57,7 @@ class TailPacingTest : public testing::NodeTest {
 
   [[nodiscard]] ReadRequest poll() const {
     return {.shard = shard,
-            .bytes_max = ShardReader::kReadBytesMax,
+            .bytes_max = kReadBytesMax,
             .deadline = node->world.now.monotonic + 60 * kSecond};
   }
 

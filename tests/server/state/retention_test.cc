@@ -41,14 +41,13 @@ class Batches {
       return age_ms <= to_millis(now) ? std::optional(now - age_ms * kMillisecond - Duration(1))
                                       : std::nullopt;
     };
-    view.find_time = [this](WallTime time) -> std::optional<Offset> {
+    view.first_after = [this](WallTime time) {
       for (const Batch& batch : batches_) {
-        if (batch.time >= time) return Offset(batch.base);
+        if (batch.time > time) return Offset(batch.base);
       }
-      return std::nullopt;
+      return shard.next;
     };
-    view.fitting = fitting;
-    return retention_start(shard, view);
+    return retention_start(shard, age_limit_start(shard, view).value(), fitting);
   }
 
   Shard shard;
