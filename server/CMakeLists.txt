@@ -47,29 +47,29 @@ lignum_library(lignum_group
     consumers/consumer_membership.cc
     consumers/coordinator.cc
     consumers/incremental_membership.cc
-    group/data/shard_change_notifier.cc
-    group/data/compacted_log_reader.cc
-    group/data/compaction_job.cc
-    group/data/compactor.cc
-    group/data/data_group.cc
-    group/data/erase_admission.cc
-    group/data/evictor.cc
-    group/data/load_meter.cc
-    group/data/log_maintenance.cc
-    group/data/offload_lease.cc
-    group/data/retention_manager.cc
     group/data/append_queue.cc
-    group/data/closed_time_proposer.cc
-    group/data/long_polls.cc
-    group/data/shard_searcher.cc
-    group/data/shard_store.cc
-    group/replica_replies.cc
+    group/data/compaction/compaction_job.cc
+    group/data/compaction/compactor.cc
+    group/data/data_group.cc
+    group/data/load_meter.cc
+    group/data/read/closed_time_proposer.cc
+    group/data/read/compacted_log_reader.cc
+    group/data/read/long_polls.cc
+    group/data/read/shard_change_notifier.cc
+    group/data/read/shard_reader.cc
+    group/data/read/shard_searcher.cc
+    group/data/read/shard_store.cc
+    group/data/read/tail_pacer.cc
+    group/data/read/tier_reader.cc
+    group/data/read/tier_search.cc
+    group/data/retention/erase_admission.cc
+    group/data/retention/evictor.cc
+    group/data/retention/log_maintenance.cc
+    group/data/retention/offload_lease.cc
+    group/data/retention/retention_manager.cc
+    group/data/retention/trimmer.cc
     group/data/shard_mover.cc
-    group/data/shard_reader.cc
-    group/data/tail_pacer.cc
     group/data/tier_backup.cc
-    group/data/tier_reader.cc group/data/tier_search.cc
-    group/data/trimmer.cc
     group/compaction_queue.cc
     group/disk_limit.cc
     group/group.cc
@@ -92,6 +92,7 @@ lignum_library(lignum_group
     group/meta/size_retention_messenger.cc
     group/meta/stream_deleter.cc
     group/metadata_cache.cc
+    group/replica_replies.cc
     group/router.cc
     group/size_retention_state.cc
     group/tier_cache.cc

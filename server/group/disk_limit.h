@@ -40,10 +40,10 @@ enum class Remedy : std::uint8_t { kOffload, kDeletedStreams, kEviction };
 
 // Adds up the disk usage of a node's data groups, and computes their horizons.
 //
-// Owned by GroupHost; thread-safe. Each group's Evictor (server/group/data/evictor.h) reports its
-// usage and, above the limit, its forecast. The horizons are a function of the latest forecasts, in
-// which deleted records count as freed already. So a horizon does not advance because the cleaner
-// is slow, and nothing has to be remembered across restarts or leader changes.
+// Owned by GroupHost; thread-safe. Each group's Evictor (server/group/data/retention/evictor.h)
+// reports its usage and, above the limit, its forecast. The horizons are a function of the latest
+// forecasts, in which deleted records count as freed already. So a horizon does not advance because
+// the cleaner is slow, and nothing has to be remembered across restarts or leader changes.
 class DiskLimit {
  public:
   // Eviction aims at this many percent below the limit, so that it happens in rounds.

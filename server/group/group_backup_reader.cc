@@ -24,7 +24,7 @@
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
-#include "server/group/data/closed_time_proposer.h"
+#include "server/group/data/read/closed_time_proposer.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"

@@ -24,7 +24,7 @@
 #include "server/access/access_table.h"
 #include "server/access/rate_limits.h"
 #include "server/group/data/data_group.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"

@@ -142,7 +142,8 @@ Findings check_trims(const Tree& tree) {
   Findings findings;
   for (const auto& [path, text] : tree.files()) {
     // The state machine's files declare and define the function.
-    const bool allowed = !path.starts_with("server/") || path == "server/group/data/trimmer.cc" ||
+    const bool allowed = !path.starts_with("server/") ||
+                         path == "server/group/data/retention/trimmer.cc" ||
                          path.starts_with("server/state/shard/shard_state");
     if (!allowed && text.contains(kEncoder)) {
       findings.push_back({path, 0, "encodes a trim; call Trimmer::trim() with its cause"});

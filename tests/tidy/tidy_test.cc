@@ -69,8 +69,8 @@ TEST(Tidy, ReportsOversizedFilesLinesAndFunctions) {
 
 TEST(Tidy, OnlyTrimmerEncodesTrims) {
   expect_clean(check_trims);
-  expect_finding(check_trims, "server/group/data/evictor.cc", "encode_trim_shard(key, start);\n",
-                 "Trimmer::trim()");
+  expect_finding(check_trims, "server/group/data/retention/evictor.cc",
+                 "encode_trim_shard(key, start);\n", "Trimmer::trim()");
 }
 
 TEST(Tidy, PrimitivesGainNoUsers) {

@@ -36,7 +36,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
-#include "server/group/data/compactor.h"
+#include "server/group/data/compaction/compactor.h"
 #include "server/replica/replica.h"
 #include "storage/columns/column_cache.h"
 #include "storage/format/feature_level.h"

@@ -25,7 +25,7 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/waiters.h"
-#include "server/group/data/closed_time_proposer.h"
+#include "server/group/data/read/closed_time_proposer.h"
 #include "server/group/requests.h"
 #include "server/group/trim_cause.h"
 #include "server/replica/housekeeper.h"

@@ -99,7 +99,7 @@ struct GroupHostDeps {
   // Memory limits for Kafka-style consumer groups.
   ConsumerLimits consumer_limits{};
   // The longest time until deleted records are removed from a segment that is mostly live
-  // (server/group/data/log_maintenance.h). Nullopt: they stay there.
+  // (server/group/data/retention/log_maintenance.h). Nullopt: they stay there.
   std::optional<Duration> purge_interval{};
   // The Raft options of every group. The host mixes the node and group IDs into the random seed
   // `raft.seed`. Use a new seed at every start of the node.

@@ -1,7 +1,7 @@
 #pragma once
 
 // Where the records of a shard are stored. Whether a replica may serve them is decided by
-// ShardStore (server/group/data/shard_store.h).
+// ShardStore (server/group/data/read/shard_store.h).
 
 #include <algorithm>
 #include <cstdint>

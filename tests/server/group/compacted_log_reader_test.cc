@@ -1,6 +1,6 @@
 // Tests the search by time in the compacted range of a shard.
 
-#include "server/group/data/compacted_log_reader.h"
+#include "server/group/data/read/compacted_log_reader.h"
 
 #include <gtest/gtest.h>
 

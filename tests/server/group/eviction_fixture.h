@@ -21,7 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/trimmer.h"
+#include "server/group/data/retention/trimmer.h"
 #include "server/group/disk_limit.h"
 #include "server/group/host/group_files.h"
 #include "server/group/router.h"

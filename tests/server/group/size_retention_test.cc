@@ -90,7 +90,7 @@ class Model {
   bool lose(std::uint64_t lost) { return lost > 0 && random_.chance(1, lost); }
 
   // What the leader of a group does each second for a shard
-  // (server/group/data/retention_manager.cc).
+  // (server/group/data/retention/retention_manager.cc).
   void retain(std::size_t number, std::uint64_t limit) {
     const ShardKey key{.stream = kStream, .shard = ShardNumber(std::uint32_t(number))};
     for (std::size_t node = 0; node < nodes_.size(); ++node) {

@@ -19,7 +19,7 @@
 #include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
 #include "server/state/shard/shard_state.h"

@@ -1,6 +1,6 @@
 // Tests that offloading changes no answer, and what searches download, on one simulated node.
 
-#include "server/group/data/tier_search.h"
+#include "server/group/data/read/tier_search.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -28,7 +28,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"
 #include "server/state/shard/shard_state.h"

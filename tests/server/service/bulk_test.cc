@@ -19,7 +19,7 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/data/shard_change_notifier.h"
+#include "server/group/data/read/shard_change_notifier.h"
 #include "server/service/call.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_node.h"

@@ -22,7 +22,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/compaction_queue.h"
-#include "server/group/data/compaction_job.h"
+#include "server/group/data/compaction/compaction_job.h"
 #include "server/state/shard/compaction_state.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/compacted_chunk.h"

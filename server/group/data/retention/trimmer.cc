@@ -1,4 +1,4 @@
-#include "server/group/data/trimmer.h"
+#include "server/group/data/retention/trimmer.h"
 
 #include <fmt/format.h>
 

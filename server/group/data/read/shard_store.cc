@@ -1,4 +1,4 @@
-#include "server/group/data/shard_store.h"
+#include "server/group/data/read/shard_store.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -19,8 +19,8 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/compacted_log_reader.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/compacted_log_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/group/tier_usage.h"

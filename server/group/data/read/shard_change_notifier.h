@@ -20,8 +20,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/closed_time_proposer.h"
-#include "server/group/data/tail_pacer.h"
+#include "server/group/data/read/closed_time_proposer.h"
+#include "server/group/data/read/tail_pacer.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 

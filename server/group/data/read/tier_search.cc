@@ -1,4 +1,4 @@
-#include "server/group/data/tier_search.h"
+#include "server/group/data/read/tier_search.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -12,7 +12,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/group/requests.h"
 #include "server/group/tier_cache.h"
 #include "server/state/shard/shard_state.h"

@@ -11,7 +11,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_store.h"
+#include "server/group/data/read/shard_store.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_reader.h"

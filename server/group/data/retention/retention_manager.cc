@@ -1,4 +1,4 @@
-#include "server/group/data/retention_manager.h"
+#include "server/group/data/retention/retention_manager.h"
 
 #include <fmt/format.h>
 
@@ -19,9 +19,9 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/shard_store.h"
-#include "server/group/data/tier_reader.h"
-#include "server/group/data/trimmer.h"
+#include "server/group/data/read/shard_store.h"
+#include "server/group/data/read/tier_reader.h"
+#include "server/group/data/retention/trimmer.h"
 #include "server/group/router.h"
 #include "server/group/size_retention_state.h"
 #include "server/group/trim_cause.h"

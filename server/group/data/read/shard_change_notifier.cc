@@ -1,4 +1,4 @@
-#include "server/group/data/shard_change_notifier.h"
+#include "server/group/data/read/shard_change_notifier.h"
 
 #include <algorithm>
 #include <expected>
@@ -12,8 +12,8 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/long_polls.h"
-#include "server/group/data/tail_pacer.h"
+#include "server/group/data/read/long_polls.h"
+#include "server/group/data/read/tail_pacer.h"
 #include "server/group/requests.h"
 
 namespace lignum::server {

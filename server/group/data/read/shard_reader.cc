@@ -1,4 +1,4 @@
-#include "server/group/data/shard_reader.h"
+#include "server/group/data/read/shard_reader.h"
 
 #include <fmt/format.h>
 
@@ -21,12 +21,12 @@
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/compacted_log_reader.h"
-#include "server/group/data/long_polls.h"
-#include "server/group/data/read_limits.h"
-#include "server/group/data/shard_searcher.h"
-#include "server/group/data/shard_store.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/compacted_log_reader.h"
+#include "server/group/data/read/long_polls.h"
+#include "server/group/data/read/read_limits.h"
+#include "server/group/data/read/shard_searcher.h"
+#include "server/group/data/read/shard_store.h"
+#include "server/group/data/read/tier_reader.h"
 #include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"

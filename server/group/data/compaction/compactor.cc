@@ -1,4 +1,4 @@
-#include "server/group/data/compactor.h"
+#include "server/group/data/compaction/compactor.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -25,9 +25,9 @@
 #include "server/base/env.h"
 #include "server/base/waiters.h"
 #include "server/group/compaction_queue.h"
-#include "server/group/data/compaction_job.h"
-#include "server/group/data/shard_reader.h"
-#include "server/group/data/shard_store.h"
+#include "server/group/data/compaction/compaction_job.h"
+#include "server/group/data/read/shard_reader.h"
+#include "server/group/data/read/shard_store.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
 #include "server/state/meta/compaction_config.h"

@@ -1,4 +1,4 @@
-#include "server/group/data/evictor.h"
+#include "server/group/data/retention/evictor.h"
 
 #include <fmt/format.h>
 
@@ -23,8 +23,8 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
-#include "server/group/data/retention_manager.h"
-#include "server/group/data/shard_store.h"
+#include "server/group/data/read/shard_store.h"
+#include "server/group/data/retention/retention_manager.h"
 #include "server/group/disk_limit.h"
 #include "server/group/router.h"
 #include "server/group/trim_cause.h"

@@ -1,4 +1,4 @@
-#include "server/group/data/compaction_job.h"
+#include "server/group/data/compaction/compaction_job.h"
 
 #include <cstddef>
 #include <optional>

@@ -1,4 +1,4 @@
-#include "server/group/data/compacted_log_reader.h"
+#include "server/group/data/read/compacted_log_reader.h"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "server/group/data/log_maintenance.h"
+#include "server/group/data/retention/log_maintenance.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,4 +1,4 @@
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 
 #include <algorithm>
 #include <expected>

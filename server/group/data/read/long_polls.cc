@@ -1,4 +1,4 @@
-#include "server/group/data/long_polls.h"
+#include "server/group/data/read/long_polls.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
-#include "server/group/data/tail_pacer.h"
+#include "server/group/data/read/tail_pacer.h"
 #include "server/group/requests.h"
 #include "server/state/shard/shard_layout.h"
 

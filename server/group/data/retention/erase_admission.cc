@@ -1,4 +1,4 @@
-#include "server/group/data/erase_admission.h"
+#include "server/group/data/retention/erase_admission.h"
 
 #include <fmt/format.h>
 
@@ -20,7 +20,7 @@
 #include "server/access/access_table.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
-#include "server/group/data/trimmer.h"
+#include "server/group/data/retention/trimmer.h"
 #include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/state/shard/shard_layout.h"

@@ -1,4 +1,4 @@
-#include "server/group/data/offload_lease.h"
+#include "server/group/data/retention/offload_lease.h"
 
 #include <ranges>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "server/group/data/tail_pacer.h"
+#include "server/group/data/read/tail_pacer.h"
 
 #include <algorithm>
 #include <chrono>

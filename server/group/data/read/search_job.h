@@ -11,7 +11,7 @@
 
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "server/group/data/tier_reader.h"
+#include "server/group/data/read/tier_reader.h"
 #include "storage/log/log_reader.h"
 
 namespace lignum::server {

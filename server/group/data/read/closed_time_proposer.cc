@@ -1,4 +1,4 @@
-#include "server/group/data/closed_time_proposer.h"
+#include "server/group/data/read/closed_time_proposer.h"
 
 #include <fmt/format.h>
 

@@ -15,7 +15,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
-#include "server/group/data/offload_lease.h"
+#include "server/group/data/retention/offload_lease.h"
 #include "server/group/metadata_cache.h"
 #include "server/group/node_resources.h"
 #include "server/group/trim_cause.h"
