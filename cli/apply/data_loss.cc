@@ -20,6 +20,7 @@
 #include "cli/apply/plan.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
+#include "net/routing/stream_setting_table.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/text/encoding.h"
@@ -31,7 +32,7 @@ namespace {
 
 namespace json = boost::json;
 
-// Returns the text of one of kLimitMembers, without the "after:" of an eviction policy.
+// Returns the text of a setting that deletes records, without the "after:" of an eviction policy.
 std::string limit_text(const json::object& members, std::string_view name) {
   const std::string text = text_member(members, name);
   return text.substr(text.find(':') + 1);
@@ -163,7 +164,9 @@ std::string stream_data_loss(const json::object& before, const json::object& aft
 
 std::string policy_data_loss(const json::object& before, const json::object& after) {
   if (before.empty()) return {};
-  for (const char* name : kLimitMembers) {
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    if (def.effect != net::SettingEffect::kDeletes) continue;
+    const std::string_view name = def.name;
     if (lowers_limit(before, after, name)) return "new streams may keep fewer records";
     if (!before.contains(name) || after.contains(name)) continue;
     return fmt::format("new streams will get the default for {}, which may keep fewer records",

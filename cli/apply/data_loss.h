@@ -5,7 +5,6 @@
 // for an object that does not exist. Each function returns a phrase such as "deletes the records
 // older than 3d", or an empty string if the change is safe.
 
-#include <array>
 #include <boost/json/object.hpp>
 #include <optional>
 #include <string>
@@ -15,10 +14,6 @@
 #include "storage/text/units.h"
 
 namespace lignum::cli {
-
-// The members of streams and policies that limit how long records are kept.
-inline constexpr std::array<const char*, 3> kLimitMembers = {"retention", "retention_bytes",
-                                                             "evict"};
 
 // Only the nodes know whether a lower retention waits. `at_once` is their answer (StreamPreview).
 [[nodiscard]] std::string stream_data_loss(const boost::json::object& before,

@@ -14,6 +14,7 @@
 #include <cstdlib>
 #include <expected>
 #include <iterator>
+#include <optional>
 #include <set>
 #include <span>
 #include <sstream>
@@ -39,10 +40,11 @@
 #include "net/proto/access.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/client.pb.h"
+#include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "storage/format/feature_level.h"
 #include "storage/text/encoding.h"
-#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -59,7 +61,7 @@ Result<wire::Response> send_dry_run(Client& client, wire::Request request) {
   auto* const admin = dynamic_cast<net::AdminClient*>(&client);
   if (admin == nullptr) return fail(Errc::kUnsupported, "this client cannot validate settings");
   // Version 1.0 would ignore `dry_run`, and make the change.
-  request.set_min_feature_level(kDryRunLevel.value());
+  request.set_min_feature_level(std::max(request.min_feature_level(), kDryRunLevel.value()));
   return admin->call(std::move(request));
 }
 
@@ -106,15 +108,12 @@ Result<void> require_owner(const Plan& plan, const PlanStep& step) {
 
 // ---------------------------------------------------------------- streams
 
-json::object limit_members(const StreamOptions& settings) {
+json::object limit_members(const net::StreamSettings& settings) {
   json::object out;
   if (settings.shards) out["shard_count"] = *settings.shards;
-  if (settings.retention) out["retention"] = age_limit_text(settings.retention->count());
-  if (settings.retention_bytes) out["retention_bytes"] = size_limit_text(*settings.retention_bytes);
-  if (settings.local_retention)
-    out["local_retention"] = age_limit_text(settings.local_retention->count());
-  if (settings.evict_after) out["evict"] = eviction_policy_text(*settings.evict_after);
-  if (settings.divert_pushes) out["divert"] = divert_text(*settings.divert_pushes);
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    if (const auto value = settings.*def.member) out[def.name] = def.print(*value);
+  }
   return out;
 }
 
@@ -123,7 +122,7 @@ bool is_retention_config(std::string_view name) {
   return name == "retention.ms" || name == "retention.bytes";
 }
 
-Result<void> read_topic_settings(const json::value& value, StreamOptions& settings) {
+Result<void> read_topic_settings(const json::value& value, net::StreamSettings& settings) {
   if (!value.is_object()) return bad_member("config", "expected {NAME: VALUE, ...}");
   for (const auto& [key, each] : value.get_object()) {
     const std::string name(key);
@@ -136,13 +135,13 @@ Result<void> read_topic_settings(const json::value& value, StreamOptions& settin
   return {};
 }
 
-Result<StreamOptions> requested_stream(const PlanStep& step) {
+Result<net::StreamSettings> requested_stream(const PlanStep& step) {
   json::object stored = step.before.value_or(json::object());
   // A size limit from a Kafka client grows with the shards, unless it is set again.
   if (step.before && step.request.contains("shard_count") &&
       step.request.at("shard_count") != stored["shard_count"])
     stored.erase("retention_bytes");
-  StreamOptions settings;
+  net::StreamSettings settings;
   for (const auto& [key, value] : step.request) {
     const std::string name(key);
     const std::string text_form =
@@ -157,16 +156,6 @@ Result<StreamOptions> requested_stream(const PlanStep& step) {
                          : read_stream_setting(name, unquoted_json(value), settings));
   }
   return settings;
-}
-
-StreamChanges as_stream_changes(const StreamOptions& settings) {
-  return {.retention = settings.retention,
-          .retention_bytes = settings.retention_bytes,
-          .evict_after = settings.evict_after,
-          .shards = settings.shards,
-          .config = settings.config,
-          .local_retention = settings.local_retention,
-          .divert_pushes = settings.divert_pushes};
 }
 
 Result<ObjectsByName> fetch_streams(Session& session) {
@@ -190,7 +179,7 @@ std::string stream_remarks(const json::object& before, const StreamDescription& 
 Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep& step) {
   if (has_pattern({step.name})) return bad_member("name", "a pattern belongs in 'policies'");
   TRY_ASSIGN(settings, requested_stream(step));
-  TRY_ASSIGN(preview, preview_stream(session.client, step.name, as_stream_changes(settings)));
+  TRY_ASSIGN(preview, preview_stream(session.client, step.name, net::stream_changes(settings)));
   const StreamDescription& stream = preview.stream;
   if (const json::value* const compact = step.request.if_contains("compact");
       compact != nullptr && (unquoted_json(*compact) == "true") != is_compacted_stream(stream)) {
@@ -215,8 +204,8 @@ Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep&
 Result<void> put_stream_step(Session& session, const PlanStep& step) {
   TRY_ASSIGN(settings, requested_stream(step));
   // If a writer has just created the stream, this fails instead of shortening its retention.
-  TRY(step.before ? session.client.change_stream(step.name, as_stream_changes(settings))
-                  : session.client.create_stream(step.name, settings));
+  TRY(step.before ? session.client.change_stream(step.name, net::stream_changes(settings))
+                  : session.client.create_stream(step.name, net::stream_options(settings)));
   return {};
 }
 
@@ -225,7 +214,7 @@ Result<void> put_stream_step(Session& session, const PlanStep& step) {
 template <DocumentKind Kind>
 json::object document_members(const json::object& document) {
   if (Kind != DocumentKind::kPolicy) return canonical_members(document);
-  StreamOptions settings;
+  net::StreamSettings settings;
   json::object others;
   for (const auto& [name, value] : document) {
     if (!read_stream_setting(name, unquoted_json(value), settings)) others[name] = value;
@@ -663,20 +652,14 @@ Result<StreamPreview> preview_stream(Client& client, const std::string& name,
 
 json::object stream_members(const StreamDescription& stream) {
   const bool compacted = is_compacted_stream(stream);
-  StreamOptions settings;
-  settings.shards = static_cast<std::uint32_t>(stream.shards.size());
-  if (!compacted) {
-    settings.retention = stream.retention.value_or(std::chrono::milliseconds(-1));
-    settings.retention_bytes =
-        stream.retention_bytes ? static_cast<std::int64_t>(*stream.retention_bytes) : -1;
-    settings.evict_after = stream.evict_after.value_or(kNeverEvict);
-    settings.local_retention = stream.local_retention;
-  }
+  net::StreamSettings settings = net::current_settings(stream);
+  // These are listed even if they are off.
+  for (auto* limit : {&settings.retention_ms, &settings.retention_bytes, &settings.evict_after_ms})
+    *limit = compacted ? std::nullopt : std::optional(limit->value_or(-1));
   const PendingChange pending = stream.pending.value_or(PendingChange());
-  if (pending.retention) settings.retention = pending.retention;
+  if (pending.retention) settings.retention_ms = pending.retention->count();
   if (pending.retention_bytes)
     settings.retention_bytes = static_cast<std::int64_t>(*pending.retention_bytes);
-  if (stream.divert_pushes) settings.divert_pushes = true;
   json::object members = limit_members(settings);
   members["compact"] = compacted;
   json::object& config = members["config"].emplace_object();

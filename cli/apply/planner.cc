@@ -26,6 +26,7 @@
 #include "cli/config/session.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/admin/documents.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "storage/text/cluster_settings.h"
 
@@ -52,7 +53,8 @@ std::string first_names(const std::vector<std::string>& names) {
 // Returns the policy from which a new stream would get `member`: the one with the stream's name, or
 // else the one with the longest prefix. Returns null if none has the member.
 const ObjectsByName::value_type* deciding_policy(const ObjectsByName& policies,
-                                                 const std::string& stream, const char* member) {
+                                                 const std::string& stream,
+                                                 std::string_view member) {
   for (std::size_t cut = 0; cut <= stream.size() + 1; ++cut) {
     const auto found =
         policies.find(cut == 0 ? stream : stream.substr(0, stream.size() + 1 - cut) + "*");
@@ -66,11 +68,11 @@ const ObjectsByName::value_type* deciding_policy(const ObjectsByName& policies,
 std::string new_policy_data_loss(const std::string& pattern, json::object members,
                                  const ObjectsByName& stored) {
   json::object inherited;
-  for (const char* member : kLimitMembers) {
-    const auto* const policy = deciding_policy(stored, pattern, member);
-    if (policy == nullptr) continue;
-    inherited[member] = policy->second.at(member);
-    members.emplace(member, inherited.at(member));
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    const auto* const policy = deciding_policy(stored, pattern, def.name);
+    if (policy == nullptr || def.effect != net::SettingEffect::kDeletes) continue;
+    inherited[def.name] = policy->second.at(def.name);
+    members.emplace(def.name, inherited.at(def.name));
   }
   if (!inherited.empty()) return policy_data_loss(inherited, members);
   // Without a policy, a stream that is created explicitly is never evicted.
@@ -231,12 +233,11 @@ class Planner {
   // Requests the limits in which a stream differs from the policies of these files.
   void request_policy_limits(PlanStep& step, const json::object& stream) {
     if (stream.contains("compact")) return;
-    for (const char* member :
-         {"retention", "retention_bytes", "local_retention", "evict", "divert"}) {
+    for (const net::StreamSettingDef& def : net::kStreamSettings) {
+      const std::string_view member = def.name;
       const auto* const policy = deciding_policy(result_["policies"], step.name, member);
-      // Only `divert` and the local retention can be absent.
-      const char* const absent = std::string_view(member) == "divert" ? "never" : "forever";
-      const json::value current = stream.contains(member) ? stream.at(member) : absent;
+      const json::value current =
+          stream.contains(member) ? stream.at(member) : json::value(def.print(def.null_value));
       if (policy == nullptr || !defined_.contains("policies/" + policy->first) ||
           current == policy->second.at(member)) {
         continue;

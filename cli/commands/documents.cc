@@ -13,11 +13,8 @@
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
-#include <chrono>
-#include <cstdint>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,9 +31,9 @@
 #include "cli/output/terminal.h"
 #include "net/client/admin/documents.h"
 #include "net/client/client.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {
@@ -64,21 +61,13 @@ Examples:
   logctl read --search slow)";
 
 struct DocumentFlag {
-  const char* flag;
-  const char* member;
+  std::string_view flag;
+  std::string_view member;
   bool is_list;
-  const char* help;
+  std::string_view help;
 };
 
 // NOLINTBEGIN(modernize-use-designated-initializers): tables
-constexpr std::array<DocumentFlag, 6> kPolicyFlags = {{
-    {"-s,--shards", "shard_count", false, "Number of shards"},
-    {"--retention", "retention", false, "Keep records this long, or 'forever'"},
-    {"--retention-bytes", "retention_bytes", false, "Keep at most this much, or 'unlimited'"},
-    {"--local-retention", "local_retention", false, "Move older records to the backup location"},
-    {"--evict", "evict", false, "When a disk limit may delete records: after:DURATION or never"},
-    {"--divert", "divert", false, "Whether pushes may avoid a dead shard: pushes or never"},
-}};
 constexpr std::array<DocumentFlag, 8> kSavedSearchFlags = {{
     {"--streams", "streams", true, "Names and patterns of streams, separated by commas"},
     {"--query", "query", false, "A query, which may have stages"},
@@ -89,6 +78,15 @@ constexpr std::array<DocumentFlag, 8> kSavedSearchFlags = {{
     {"--description", "description", false, "What the search is for"},
     {"--viewers", "viewers", true, "Further users and roles that may view it"},
 }};
+
+std::vector<DocumentFlag> document_flags(DocumentKind kind) {
+  if (kind == DocumentKind::kSearch) return {kSavedSearchFlags.begin(), kSavedSearchFlags.end()};
+  std::vector<DocumentFlag> flags = {{"-s,--shards", "shard_count", false, "Number of shards"}};
+  for (const net::StreamSettingDef& def : net::kStreamSettings)
+    flags.push_back(
+        {def.flag, def.name, false, def.policy_help.empty() ? def.help : def.policy_help});
+  return flags;
+}
 // NOLINTEND(modernize-use-designated-initializers)
 
 struct DocumentFamily {
@@ -97,21 +95,18 @@ struct DocumentFamily {
   std::string_view noun;
   const char* argument;
   const char* argument_help;
-  std::span<const DocumentFlag> flags;
 };
 
 constexpr DocumentFamily kPolicyFamily = {.kind = DocumentKind::kPolicy,
                                           .name = "policies",
                                           .noun = "policy",
                                           .argument = "PATTERN",
-                                          .argument_help = "A stream, or a prefix followed by '*'",
-                                          .flags = kPolicyFlags};
+                                          .argument_help = "A stream, or a prefix followed by '*'"};
 constexpr DocumentFamily kSearchFamily = {.kind = DocumentKind::kSearch,
                                           .name = "searches",
                                           .noun = "search",
                                           .argument = "NAME",
-                                          .argument_help = "The name, or OWNER/NAME",
-                                          .flags = kSavedSearchFlags};
+                                          .argument_help = "The name, or OWNER/NAME"};
 
 struct DocumentOptions {
   const DocumentFamily* family = nullptr;
@@ -145,19 +140,20 @@ Result<json::object> find_document(Client& client, DocumentKind kind, const std:
 }
 
 std::string policies_table(const json::array& policies) {
-  Table table({"PATTERN", "SHARDS", "RETENTION", "MAX-SIZE", "EVICT", "LOCAL", "DIVERT", "SET"});
+  std::vector<std::string> header = {"PATTERN", "SHARDS"};
+  for (const auto& def : net::kStreamSettingsByLevel) header.emplace_back(def.column);
+  header.emplace_back("SET");
+  Table table(std::move(header));
   for (const json::value& policy : policies) {
-    const auto limit = [&policy](const char* member, std::string (*print)(std::int64_t)) {
-      const json::value* const value = policy.get_object().if_contains(member);
-      return value == nullptr ? "-" : print(value->is_int64() ? value->get_int64() : -1);
-    };
-    const auto eviction = [](std::int64_t after_ms) {
-      return eviction_policy_text(std::chrono::milliseconds(after_ms));
-    };
-    table.add({cell_in(policy, "name"), cell_in(policy, "shard_count"),
-               limit("retention_ms", age_limit_text), limit("retention_bytes", size_limit_text),
-               limit("evict_after_ms", eviction), limit("local_retention_ms", age_limit_text),
-               cell_in(policy, "divert"), cell_in(policy, "set")});
+    std::vector<std::string> row = {cell_in(policy, "name"), cell_in(policy, "shard_count")};
+    for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
+      const json::value* const value = policy.get_object().if_contains(def.json_name);
+      row.push_back(value == nullptr || def.is_keyword
+                        ? cell_in(policy, def.json_name)
+                        : def.print(value->is_int64() ? value->get_int64() : def.null_value));
+    }
+    row.push_back(cell_in(policy, "set"));
+    table.add(std::move(row));
   }
   return table.text();
 }
@@ -217,9 +213,9 @@ Outcome store_document(Session& session, const DocumentOptions& options, json::o
   const std::string id = cell_in(document, "id", options.id);
   for (const auto& [member, value] : options.changes) {
     // The node accepts these as text, and returns them in milliseconds.
-    if (member == "retention") document.erase("retention_ms");
-    if (member == "local_retention") document.erase("local_retention_ms");
-    if (member == "evict") document.erase("evict_after_ms");
+    for (const net::StreamSettingDef& def : net::kStreamSettings) {
+      if (member == def.name) document.erase(def.json_name);
+    }
     document.erase(member);
     if (!value.is_null()) document[member] = value;
   }
@@ -264,8 +260,8 @@ std::string portable_time(const std::string& text, WallTime now) {
 
 json::object changes_given(const CLI::App& command, const DocumentFamily& family, WallTime now) {
   json::object changes;
-  for (const DocumentFlag& flag : family.flags) {
-    const std::string names = flag.flag;
+  for (const DocumentFlag& flag : document_flags(family.kind)) {
+    const std::string names(flag.flag);
     const std::vector<std::string> values = values_given(command, names.substr(names.find("--")));
     if (values.empty()) continue;
     json::value& value = changes[flag.member];
@@ -296,12 +292,12 @@ CLI::App& declare_documents(CLI::App& app, const DocumentFamily& family, const c
   CLI::App& add = add_document_command(parent, family, "add", "Add");
   CLI::App& set = add_document_command(parent, family, "set", "Change");
   set.footer("\nAn empty value removes a setting.");
-  for (const DocumentFlag& flag : family.flags) {
-    std::string names = flag.flag;
-    add_text_flag(set, names, flag.help);
+  for (const DocumentFlag& flag : document_flags(family.kind)) {
+    std::string names(flag.flag);
+    add_text_flag(set, names, std::string(flag.help));
     if (names == "--streams") names += ",STREAMS";
     if (names == "--query") names += ",QUERY";
-    add_text_flag(add, names, flag.help);
+    add_text_flag(add, names, std::string(flag.help));
   }
   add_list_format(*parent.add_subcommand("ls", fmt::format("List the {}", family.name)));
   add_document_command(parent, family, "rm", "Delete")

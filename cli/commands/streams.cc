@@ -12,8 +12,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,8 +33,10 @@
 #include "cli/output/terminal.h"
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/text/stream_settings_text.h"
@@ -140,7 +144,7 @@ Examples:
 
 struct StreamsCreateOptions {
   std::string stream;
-  StreamOptions settings;
+  net::StreamSettings settings;
   ListFormat format = ListFormat::kTable;
 };
 
@@ -157,11 +161,18 @@ struct StreamsDescribeOptions {
 
 struct StreamsSetOptions {
   std::string stream;
-  StreamChanges changes;
+  net::StreamSettings settings;
+  bool skips_wait = false;
   ListFormat format = ListFormat::kTable;
   bool yes = false;
   bool dry_run = false;
   WallTime now{};
+
+  [[nodiscard]] StreamChanges changes() const {
+    StreamChanges changes = net::stream_changes(settings);
+    changes.now = skips_wait;
+    return changes;
+  }
 };
 
 struct StreamsDeleteOptions {
@@ -192,13 +203,10 @@ bool has_pending_limits(const StreamDescription& stream) {
   return stream.pending && !net::is_deleted_name(stream.name);
 }
 
-std::string eviction_text(const StreamDescription& stream) {
-  return eviction_policy_text(stream.evict_after.value_or(kNeverEvict));
-}
-
 // A disk limit deletes no records of a tiered stream, whatever its policy.
 std::string eviction_in_effect(const StreamDescription& stream) {
-  return stream.local_retention ? "never (tiered)" : eviction_text(stream);
+  return stream.local_retention ? "never (tiered)"
+                                : eviction_policy_text(stream.evict_after.value_or(kNeverEvict));
 }
 
 std::string_view divert_suffix(const StreamDescription& stream) {
@@ -249,12 +257,16 @@ std::string bytes_flag(std::int64_t bytes) {
   }
   return fmt::format("{}{}", bytes, unit);
 }
+std::string flag_text(const net::StreamSettingDef& def, std::int64_t value) {
+  if (def.print == age_limit_text) return retention_flag(milliseconds(value));
+  return def.print == size_limit_text ? bytes_flag(value) : def.print(value);
+}
 
 // Explains which settings of the existing stream differ, and how to change them.
 Error explain_conflict(Client& client, const StreamsCreateOptions& options, const Error& error) {
   const auto known = client.describe_stream(options.stream);
   if (!known) return error;
-  const StreamOptions& wanted = options.settings;
+  const net::StreamSettings& wanted = options.settings;
   const StreamDescription& stream = *known;
   std::vector<std::string> differ;
   std::string changes;
@@ -264,34 +276,14 @@ Error explain_conflict(Client& client, const StreamsCreateOptions& options, cons
                                  more ? "" : " (shards cannot be removed)"));
     if (more) changes += fmt::format(" --shards {}", *wanted.shards);
   }
-  const std::string retention = retention_flag(stream.retention.value_or(milliseconds(-1)));
-  if (wanted.retention && retention_flag(*wanted.retention) != retention) {
-    const std::string asked = retention_flag(*wanted.retention);
-    differ.push_back(fmt::format("retention {}, not {}", retention, asked));
-    changes += " --retention " + asked;
-  }
-  const std::string bytes =
-      bytes_flag(stream.retention_bytes ? static_cast<std::int64_t>(*stream.retention_bytes) : -1);
-  if (wanted.retention_bytes && bytes_flag(*wanted.retention_bytes) != bytes) {
-    const std::string asked = bytes_flag(*wanted.retention_bytes);
-    differ.push_back(fmt::format("retention-bytes {}, not {}", bytes, asked));
-    changes += " --retention-bytes " + asked;
-  }
-  if (wanted.evict_after && eviction_policy_text(*wanted.evict_after) != eviction_text(stream)) {
-    const std::string asked = eviction_policy_text(*wanted.evict_after);
-    differ.push_back(fmt::format("evict {}, not {}", eviction_text(stream), asked));
-    changes += " --evict " + asked;
-  }
-  const milliseconds local = stream.local_retention.value_or(milliseconds(-1));
-  if (wanted.local_retention && std::max(*wanted.local_retention, milliseconds(-1)) != local) {
-    const std::string asked = retention_flag(*wanted.local_retention);
-    differ.push_back(fmt::format("local-retention {}, not {}", retention_flag(local), asked));
-    changes += " --local-retention " + asked;
-  }
-  if (wanted.divert_pushes == !stream.divert_pushes) {
-    const std::string asked = divert_text(!stream.divert_pushes);
-    differ.push_back(fmt::format("divert {}, not {}", divert_text(stream.divert_pushes), asked));
-    changes += " --divert " + asked;
+  const net::StreamSettings current = net::current_settings(stream);
+  for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
+    const std::int64_t value = (current.*def.member).value_or(def.null_value);
+    const std::string has = flag_text(def, value);
+    const std::string asked = flag_text(def, (wanted.*def.member).value_or(value));
+    if (asked == has) continue;
+    differ.push_back(fmt::format("{} {}, not {}", def.flag.substr(2), has, asked));
+    changes += fmt::format(" {} {}", def.flag, asked);
   }
   if (differ.empty()) return error;
   std::string text =
@@ -343,7 +335,8 @@ std::optional<StreamSize> size_of(const StreamDescription& stream) {
 }
 
 Outcome run_streams_create(Session& session, const StreamsCreateOptions& options) {
-  const auto made = session.client.create_stream(options.stream, options.settings);
+  const auto made =
+      session.client.create_stream(options.stream, net::stream_options(options.settings));
   if (!made && made.error().code() == Errc::kAlreadyExists) {
     return std::unexpected(explain_conflict(session.client, options, made.error()));
   }
@@ -364,9 +357,10 @@ Result<std::vector<StreamDescription>> streams_to_set(Session& session,
     return std::vector{std::move(stream)};
   }
   TRY_ASSIGN(streams, current_streams(session.client));
-  const StreamChanges& changes = options.changes;
-  const bool skips_compacted = changes.retention || changes.retention_bytes ||
-                               changes.local_retention || changes.evict_after || changes.shards;
+  const net::StreamSettings& settings = options.settings;
+  const bool skips_compacted = settings.shards ||
+                               gives_setting_that(net::SettingEffect::kDeletes, settings) ||
+                               gives_setting_that(net::SettingEffect::kOffloads, settings);
   std::erase_if(streams, [&](const StreamDescription& stream) {
     if (!pattern_selects(options.stream, stream)) return true;
     if (!skips_compacted || !is_compacted_stream(stream)) return false;
@@ -407,9 +401,9 @@ Result<std::vector<std::string>> confirm_set(Session& session, const StreamsSetO
   std::vector<std::string> names;
   std::size_t losses = 0;
   for (const StreamDescription& stream : streams) {
-    auto previewed = preview_stream(session.client, stream.name, options.changes);
+    auto previewed = preview_stream(session.client, stream.name, options.changes());
     if (!needs_preview && !previewed && previewed.error().code() == Errc::kUnsupported)
-      previewed = assumed_preview(stream, options.changes);
+      previewed = assumed_preview(stream, options.changes());
     TRY_ASSIGN(preview, flag_value("nothing was changed", std::move(previewed)));
     StreamDescription& after = preview.stream;
     if (options.dry_run) tell(session, after, options.format);
@@ -434,9 +428,9 @@ Result<std::vector<std::string>> confirm_set(Session& session, const StreamsSetO
 Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   TRY(refuse_shard(options.stream));
   std::vector<std::string> names = {options.stream};
-  const StreamChanges& changes = options.changes;
-  const bool may_delete = changes.retention || changes.retention_bytes || changes.evict_after ||
-                          changes.local_retention == kTierOff || !changes.config.empty();
+  const net::StreamSettings& settings = options.settings;
+  const bool may_delete = gives_setting_that(net::SettingEffect::kDeletes, settings) ||
+                          settings.local_retention_ms == kTierOff || !settings.config.empty();
   if (has_pattern(names) || options.dry_run || (may_delete && !options.yes)) {
     TRY_ASSIGN(confirmed, confirm_set(session, options));
     names = std::move(confirmed);
@@ -448,7 +442,7 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
   }
   for (const std::string& name : names) {
     if (session.interrupted) return fail(Errc::kCancelled, "interrupted");
-    const auto changed = session.client.change_stream(name, changes);
+    const auto changed = session.client.change_stream(name, options.changes());
     if (!changed) {
       return explain(changed.error(),
                      {.what = fmt::format("stream '{}'", name), .done = "changed"});
@@ -684,11 +678,8 @@ Outcome run_streams_undo(Session& session, const StreamsUndoOptions& options) {
 struct StreamsArguments {
   StreamsCreateOptions create;
   std::optional<std::string> shards;
-  std::optional<std::string> retention;
-  std::optional<std::string> retention_bytes;
-  std::optional<std::string> local_retention;
-  std::optional<std::string> evict;
-  std::optional<std::string> divert;
+  // By StreamSettingDef::name.
+  std::map<std::string_view, std::optional<std::string>> settings;
   std::vector<std::string> config;
   bool compact = false;
   StreamsDescribeOptions describe;
@@ -698,15 +689,20 @@ struct StreamsArguments {
   StreamsDeleteOptions remove;
   StreamsUndoOptions undo;
   bool deleted = false;
-  bool now = false;
   std::string output = "table";
 };
 
-void declare_common_settings(CLI::App& command, StreamsArguments& arguments) {
-  command.add_option("--local-retention", arguments.local_retention,
-                     "Move records of this age to the backup location; or forever, or off");
-  command.add_option("--divert", arguments.divert,
-                     "Whether pushes may avoid a dead shard: pushes or never");
+// `command` is `create` or `set`.
+void declare_stream_settings(CLI::App& command, StreamsArguments& arguments) {
+  const bool creates = command.get_name() == "create";
+  for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
+    command.add_option(std::string(def.flag), arguments.settings[def.name],
+                       fmt::format("{}{}", def.help, creates ? def.default_help : ""));
+    // The help lists this flag right after the limits that it replaces.
+    if (!creates || def.name != "evict") continue;
+    command.add_flag("--compact", arguments.compact,
+                     "Keep the newest record of each key, instead of a retention");
+  }
   command
       .add_option("--config", arguments.config,
                   "A Kafka topic setting, such as min.compaction.lag.ms=0; may be repeated")
@@ -730,15 +726,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
       ->required();
   create->add_option("-s,--shards", arguments.shards,
                      "Number of shards; more can be added later [the node's default: 4]");
-  create->add_option("--retention", arguments.retention,
-                     "Keep records this long, or 'forever' [the node's default: 7d]");
-  create->add_option("--retention-bytes", arguments.retention_bytes,
-                     "Keep at most this much, or 'unlimited'");
-  create->add_option("--evict", arguments.evict,
-                     "When a disk limit may delete records: after:DURATION or never [never]");
-  create->add_flag("--compact", arguments.compact,
-                   "Keep the newest record of each key, instead of a retention");
-  declare_common_settings(*create, arguments);
+  declare_stream_settings(*create, arguments);
   create->footer(kStreamsCreateHelp);
   with_output(create);
   CLI::App* list = streams->add_subcommand("ls", "List streams");
@@ -748,13 +736,9 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   set->add_option("STREAM", arguments.set.stream, "The stream, or a pattern such as 'k8s-*'")
       ->required();
   set->add_option("-s,--shards", arguments.shards, "The new number of shards; it can only grow");
-  set->add_option("--retention", arguments.retention, "Keep records this long, or 'forever'");
-  set->add_option("--retention-bytes", arguments.retention_bytes,
-                  "Keep at most this much, or 'unlimited'");
-  set->add_option("--evict", arguments.evict,
-                  "When a disk limit may delete records: after:DURATION or never");
-  declare_common_settings(*set, arguments);
-  set->add_flag("--now", arguments.now, "Apply a lower retention at once; cannot be undone");
+  declare_stream_settings(*set, arguments);
+  set->add_flag("--now", arguments.set.skips_wait,
+                "Apply a lower retention at once; cannot be undone");
   set->add_flag("-y,--yes", arguments.set.yes, "Do not ask for confirmation");
   set->add_flag("--dry-run", arguments.set.dry_run, "Only show the resulting settings");
   set->footer(kStreamsSetHelp);
@@ -785,10 +769,8 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   undo->footer(kStreamsUndoHelp);
 }
 
-// Settings is StreamOptions or StreamChanges.
-template <class Settings>
-Result<Settings> stream_settings(const StreamsArguments& arguments) {
-  Settings settings;
+Result<net::StreamSettings> stream_settings(const StreamsArguments& arguments) {
+  net::StreamSettings settings;
   for (const std::string& setting : arguments.config) {
     const std::size_t equals = setting.find('=');
     if (equals == std::string::npos || equals == 0) {
@@ -805,31 +787,27 @@ Result<Settings> stream_settings(const StreamsArguments& arguments) {
     return {};
   };
   TRY(take("--shards", arguments.shards, parse_shard_count, settings.shards));
-  TRY(take("--retention", arguments.retention, parse_retention, settings.retention));
-  TRY(take("--retention-bytes", arguments.retention_bytes, parse_retention_bytes,
-           settings.retention_bytes));
-  TRY(take("--local-retention", arguments.local_retention, parse_local_retention,
-           settings.local_retention));
-  TRY(take("--evict", arguments.evict, parse_eviction_policy, settings.evict_after));
-  TRY(take("--divert", arguments.divert, parse_divert, settings.divert_pushes));
+  for (const net::StreamSettingDef& def : net::kStreamSettings)
+    TRY(take(def.flag, arguments.settings.at(def.name), def.parse, settings.*def.member));
   return settings;
 }
 
-Result<void> add_compaction(StreamOptions& settings) {
-  if (settings.retention || settings.retention_bytes) {
+Result<void> add_compaction(net::StreamSettings& settings) {
+  if (settings.retention_ms || settings.retention_bytes) {
     return fail(Errc::kInvalidArgument,
                 "--compact keeps the newest record of each key forever; remove --retention and "
                 "--retention-bytes");
   }
   const auto [policy, added] = settings.config.try_emplace("cleanup.policy", "compact");
   if (policy->second == "compact") return {};
-  return fail(Errc::kInvalidArgument,
-              fmt::format("--compact contradicts --config cleanup.policy={}", policy->second));
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("--compact contradicts --config cleanup.policy={}", policy->second.value_or("")));
 }
 
 Result<Action> prepare_create(const StreamsArguments& arguments) {
   StreamsCreateOptions options = arguments.create;
-  TRY_ASSIGN(settings, stream_settings<StreamOptions>(arguments));
+  TRY_ASSIGN(settings, stream_settings(arguments));
   options.settings = std::move(settings);
   if (arguments.compact) TRY(add_compaction(options.settings));
   TRY_ASSIGN(format, parse_list_format(arguments.output));
@@ -840,20 +818,19 @@ Result<Action> prepare_create(const StreamsArguments& arguments) {
 Result<Action> prepare_set(const StreamsArguments& arguments, WallTime now) {
   StreamsSetOptions options = arguments.set;
   options.now = now;
-  TRY_ASSIGN(changes, stream_settings<StreamChanges>(arguments));
-  const bool retains = changes.retention || changes.retention_bytes || changes.local_retention;
-  if (!retains && !changes.evict_after && !changes.divert_pushes && !changes.shards &&
-      changes.config.empty()) {
-    return fail(Errc::kInvalidArgument,
-                "nothing to change: add --retention, --retention-bytes, --local-retention, "
-                "--evict, --divert, --shards or --config");
+  TRY_ASSIGN(settings, stream_settings(arguments));
+  if (settings == net::StreamSettings()) {
+    const auto flags = net::kStreamSettings | std::views::transform(&net::StreamSettingDef::flag);
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("nothing to change: add {}, --shards or --config", fmt::join(flags, ", ")));
   }
   // Topic settings would silently take precedence.
-  if (retains && !changes.config.empty()) {
+  if ((settings.retention_ms || settings.retention_bytes || settings.local_retention_ms) &&
+      !settings.config.empty()) {
     return fail(Errc::kInvalidArgument, "change the retention and --config with separate commands");
   }
-  options.changes = changes;
-  options.changes.now = arguments.now;
+  options.settings = std::move(settings);
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   options.format = format;
   return with_client(run_streams_set, options);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cli/config/usage_errors.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 
 namespace lignum::cli {
@@ -61,9 +62,11 @@ StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   }
   if (name == "compress") return {"none", "gzip", "snappy", "lz4", "zstd"};
   if (name == "color") return {"auto", "always", "never"};
-  if (name == "retention" && command.get_option_no_throw("--evict") != nullptr) return {"forever"};
-  if (name == "local-retention") return {"forever"};
-  if (name == "divert") return {"pushes", "never"};
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    // Other commands have a --retention that is not a stream's.
+    if (def.flag != "--" + name || command.get_option_no_throw("--evict") == nullptr) continue;
+    return {def.keywords.begin(), std::ranges::find(def.keywords, "")};
+  }
   if (name == "by") return {"level", "1m", "1h"};
   if (name == "range-by") return {"event-time", "append-time"};
   if (name == "order") return {"append-time", "event-time"};

@@ -34,42 +34,89 @@ Errc code_of(std::uint32_t code) {
   return known ? static_cast<Errc>(code) : Errc::kInternal;
 }
 
-// `given` is StreamOptions or StreamChanges, in which any negative age but kTierOff means no limit.
-StreamSettings settings_given_by(const auto& given) {
-  const auto to_ms = [](std::chrono::milliseconds age) {
-    return std::max<std::int64_t>(age.count(), -1);
-  };
-  return {.shards = given.shards,
-          .retention_ms = given.retention.transform(to_ms),
-          .retention_bytes = given.retention_bytes,
-          .config = ConfigChanges(given.config.begin(), given.config.end()),
-          .evict_after_ms = given.evict_after.transform(to_ms),
-          .local_retention_ms = given.local_retention == kTierOff
-                                    ? kTierOff.count()
-                                    : given.local_retention.transform(to_ms),
-          .divert_pushes = given.divert_pushes};
+// Pairs the members of StreamOptions, StreamChanges or StreamDescription with those of
+// StreamSettings. The three cannot share a base class: callers use designated initializers, which
+// cannot name inherited members, and version 1.0 has fixed a different order for each.
+void for_each_setting(auto& of_client, auto& settings, auto visit) {
+  visit(of_client.retention, settings.retention_ms);
+  visit(of_client.retention_bytes, settings.retention_bytes);
+  visit(of_client.evict_after, settings.evict_after_ms);
+  visit(of_client.local_retention, settings.local_retention_ms);
+  visit(of_client.divert_pushes, settings.divert_pushes);
+}
+
+// Copies a member of a client's type to StreamSettings.
+struct ToSetting {
+  // Any negative age means no limit.
+  void operator()(std::optional<std::chrono::milliseconds> age, auto& setting) const {
+    if (age) setting = std::max<std::int64_t>(age->count(), -1);
+  }
+  void operator()(bool is_on, auto& setting) const {
+    if (is_on) setting = 1;
+  }
+  void operator()(auto number, auto& setting) const {
+    if (number) setting = static_cast<std::int64_t>(*number);
+  }
+};
+
+// The reverse of ToSetting.
+struct FromSetting {
+  template <class Value>
+  void operator()(std::optional<Value>& member, std::optional<std::int64_t> setting) const {
+    if (setting) member = static_cast<Value>(*setting);
+  }
+  void operator()(bool& is_on, std::optional<std::int64_t> setting) const { is_on = setting == 1; }
+};
+
+template <class OfClient>
+OfClient with_settings(OfClient of_client, const StreamSettings& settings) {
+  for_each_setting(of_client, settings, FromSetting());
+  for (const auto& [name, value] : settings.config) of_client.config[name] = value.value_or("");
+  return of_client;
+}
+
+// `given` is StreamOptions or StreamChanges, and `body` is the part of `request` that takes it.
+void encode_given(const auto& given, auto& body, wire::Request& request) {
+  StreamSettings settings{.shards = given.shards,
+                          .config = ConfigChanges(given.config.begin(), given.config.end())};
+  for_each_setting(given, settings, ToSetting());
+  if (given.local_retention == std::chrono::milliseconds(kTierOff))
+    settings.local_retention_ms = kTierOff;
+  encode_settings(settings, body);
+  // An older node would ignore these settings, and report success. The highest level comes last.
+  if (given.local_retention) request.set_min_feature_level(kTieringLevel.value());
+  if (given.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
 }
 
 }  // namespace
+
+StreamOptions stream_options(const StreamSettings& settings) {
+  return with_settings(StreamOptions{.shards = settings.shards}, settings);
+}
+
+StreamChanges stream_changes(const StreamSettings& settings) {
+  return with_settings(StreamChanges{.shards = settings.shards}, settings);
+}
+
+StreamSettings current_settings(const StreamDescription& stream) {
+  StreamSettings settings{.shards = static_cast<std::uint32_t>(stream.shards.size())};
+  for_each_setting(stream, settings, ToSetting());
+  return settings;
+}
 
 wire::Request create_stream_request(std::string_view name, const StreamOptions& options) {
   wire::Request request;
   request.mutable_create_stream()->set_name(std::string(name));
   request.mutable_create_stream()->set_for_logs(options.for_logs);
-  encode_settings(settings_given_by(options), *request.mutable_create_stream());
-  // Version 1.0 would ignore the setting, and report success.
-  if (options.local_retention) request.set_min_feature_level(kTieringLevel.value());
-  if (options.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
+  encode_given(options, *request.mutable_create_stream(), request);
   return request;
 }
 
 wire::Request change_stream_request(std::string_view name, const StreamChanges& changes) {
   wire::Request request;
   request.mutable_change_stream()->set_name(std::string(name));
-  encode_settings(settings_given_by(changes), *request.mutable_change_stream());
   request.mutable_change_stream()->set_now(changes.now);
-  if (changes.local_retention) request.set_min_feature_level(kTieringLevel.value());
-  if (changes.divert_pushes) request.set_min_feature_level(kDivertLevel.value());
+  encode_given(changes, *request.mutable_change_stream(), request);
   return request;
 }
 
@@ -86,31 +133,17 @@ PendingChange pending_of(const wire::PendingDeletion& message) {
 }
 
 StreamDescription description_of(const wire::StreamInfo& stream) {
-  StreamDescription description{.id = StreamId(stream.id()),
-                                .name = stream.name(),
-                                .retention = std::nullopt,
-                                .retention_bytes = std::nullopt,
-                                .created = wall_time(stream.created_us()),
-                                .shards = {},
-                                .unreadable = stream.unreadable()};
-  if (stream.retention_ms() >= 0) {
-    description.retention = std::chrono::milliseconds(stream.retention_ms());
-  }
-  if (stream.retention_bytes() >= 0) {
-    description.retention_bytes = static_cast<std::uint64_t>(stream.retention_bytes());
-  }
-  if (stream.has_evict_after_ms()) {
-    description.evict_after = std::chrono::milliseconds(stream.evict_after_ms());
-  }
-  if (stream.has_local_retention_ms()) {
-    description.local_retention = std::chrono::milliseconds(stream.local_retention_ms());
-  }
-  for (const wire::ConfigEntry& entry : stream.config()) {
-    description.config.emplace(entry.name(), entry.value());
-  }
+  StreamSettings settings = settings_of(stream);
+  if (settings.retention_ms < 0) settings.retention_ms.reset();
+  if (settings.retention_bytes < 0) settings.retention_bytes.reset();
+  StreamDescription description =
+      with_settings(StreamDescription{.id = StreamId(stream.id()),
+                                      .name = stream.name(),
+                                      .created = wall_time(stream.created_us()),
+                                      .unreadable = stream.unreadable()},
+                    settings);
   if (stream.has_pending()) description.pending = pending_of(stream.pending());
   // The origin of a stream from version 1.0 is unknown, so its settings are the only evidence.
-  description.divert_pushes = stream.divert_pushes();
   description.is_topic = stream.from_kafka() || !stream.config().empty();
   description.shards.reserve(static_cast<std::size_t>(stream.shards_size()));
   for (const wire::ShardPlacement& placement : stream.shards()) {

@@ -9,10 +9,17 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 
 namespace lignum::net {
+
+// Convert settings for a call of the client. A topic setting without a value becomes an empty one.
+[[nodiscard]] StreamOptions stream_options(const StreamSettings& settings);
+[[nodiscard]] StreamChanges stream_changes(const StreamSettings& settings);
+// Returns the number of shards, and the settings that are on. Topic settings are omitted.
+[[nodiscard]] StreamSettings current_settings(const StreamDescription& stream);
 
 [[nodiscard]] wire::Request create_stream_request(std::string_view name,
                                                   const StreamOptions& options);

@@ -150,7 +150,8 @@ void encode_config(const Config& config, Entries& entries) {
 }
 
 // The settings that a request or a command gives a stream, with the values of StreamRoute. An
-// absent setting takes its default in a new stream, and stays unchanged in an existing one.
+// absent setting takes its default in a new stream, and stays unchanged in an existing one. The
+// front ends parse into this struct, and stream_setting_table.h describes its members.
 struct StreamSettings {
   std::optional<std::uint32_t> shards{};
   // Each of these two replaces the corresponding topic setting, unless `config` sets it.
@@ -159,16 +160,18 @@ struct StreamSettings {
   ConfigChanges config{};
   std::optional<std::int64_t> evict_after_ms{};
   std::optional<std::int64_t> local_retention_ms{};
-  std::optional<bool> divert_pushes{};
+  std::optional<std::int64_t> divert_pushes{};  // 1 or 0
   friend bool operator==(const StreamSettings&, const StreamSettings&) = default;
 };
 
-// Convert from and to a request or a command that creates or changes a stream.
+// Convert from and to a request or a command that creates or changes a stream. settings_of() also
+// accepts a message that describes a stream, and ignores its list of shards.
 [[nodiscard]] StreamSettings settings_of(const auto& message) {
-  StreamSettings settings{.shards = message.shards(),
-                          .retention_ms = message.retention_ms(),
+  StreamSettings settings{.retention_ms = message.retention_ms(),
                           .retention_bytes = message.retention_bytes(),
                           .config = decode_config(message.config())};
+  if constexpr (requires { settings.shards = message.shards(); })
+    settings.shards = message.shards();
   // The command that creates a stream always has these three.
   if constexpr (requires { message.has_shards(); }) {
     if (!message.has_shards()) settings.shards.reset();
@@ -177,7 +180,7 @@ struct StreamSettings {
   }
   if (message.has_evict_after_ms()) settings.evict_after_ms = message.evict_after_ms();
   if (message.has_local_retention_ms()) settings.local_retention_ms = message.local_retention_ms();
-  if (message.has_divert_pushes()) settings.divert_pushes = message.divert_pushes();
+  if (message.has_divert_pushes()) settings.divert_pushes = message.divert_pushes() ? 1 : 0;
   return settings;
 }
 void encode_settings(const StreamSettings& settings, auto& message) {
@@ -186,7 +189,7 @@ void encode_settings(const StreamSettings& settings, auto& message) {
   if (settings.retention_bytes) message.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after_ms) message.set_evict_after_ms(*settings.evict_after_ms);
   if (settings.local_retention_ms) message.set_local_retention_ms(*settings.local_retention_ms);
-  if (settings.divert_pushes) message.set_divert_pushes(*settings.divert_pushes);
+  if (settings.divert_pushes) message.set_divert_pushes(*settings.divert_pushes != 0);
   encode_config(settings.config, *message.mutable_config());
 }
 

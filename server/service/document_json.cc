@@ -12,18 +12,18 @@
 #include <boost/json/value.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
-#include <cstdint>
 #include <expected>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "net/client/admin/admin_json.h"
-#include "net/client/client.h"
 #include "net/proto/commands.pb.h"
 #include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/access/principal.h"
@@ -169,30 +169,26 @@ Result<void> read_query_document(const json::object& members, WallTime now, Docu
 
 Result<void> read_policy(const json::object& members, schema::ChangeStream& out) {
   // Which of two retentions applies must not depend on their order.
-  if ((members.contains("retention") && members.contains("retention_ms")) ||
-      (members.contains("local_retention") && members.contains("local_retention_ms")) ||
-      (members.contains("evict") && members.contains("evict_after_ms"))) {
-    return invalid_document("give a setting either as text or in milliseconds, not both");
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    if (def.json_name != def.name && members.contains(def.name) && members.contains(def.json_name))
+      return invalid_document("give a setting either as text or in milliseconds, not both");
   }
   if (members.empty() || members.contains("compact")) {
-    return invalid_document(
-        "a policy sets one or more of shard_count, retention, retention_bytes, "
-        "local_retention, evict and divert");
+    const auto names = net::kStreamSettings | std::views::transform(&net::StreamSettingDef::name);
+    return invalid_document(fmt::format("a policy sets one or more of shard_count, {} and {}",
+                                        fmt::join(names.begin(), names.end() - 1, ", "),
+                                        names.back()));
   }
-  StreamChanges settings;
+  net::StreamSettings settings;
   for (const auto& [name, value] : members) {
     std::optional<std::string> text;
     if (!value.is_null())
       text = value.is_string() ? std::string(value.get_string()) : json::serialize(value);
     TRY(read_stream_setting(std::string(name), text, settings));
   }
-  if (settings.shards) out.set_shards(*settings.shards);
-  if (settings.retention) out.set_retention_ms(settings.retention->count());
-  if (settings.retention_bytes) out.set_retention_bytes(*settings.retention_bytes);
-  if (settings.evict_after) out.set_evict_after_ms(settings.evict_after->count());
-  if (settings.local_retention)
-    out.set_local_retention_ms(std::max<std::int64_t>(settings.local_retention->count(), -1));
-  if (settings.divert_pushes) out.set_divert_pushes(*settings.divert_pushes);
+  // A new stream has no tier that could be turned off.
+  if (settings.local_retention_ms == kTierOff) settings.local_retention_ms = -1;
+  net::encode_settings(settings, out);
   return check_shard_count(settings.shards.value_or(1));
 }
 
@@ -216,19 +212,6 @@ Result<void> check_marker_id(std::string_view id) {
   }
   TRY(parse_document_id(*kind, object.id));
   return {};
-}
-
-void add_policy_members(const schema::ChangeStream& settings, json::object& out) {
-  const auto limit = [](std::int64_t value) {
-    return value < 0 ? json::value() : json::value(value);
-  };
-  if (settings.has_shards()) out["shard_count"] = settings.shards();
-  if (settings.has_retention_ms()) out["retention_ms"] = limit(settings.retention_ms());
-  if (settings.has_retention_bytes()) out["retention_bytes"] = limit(settings.retention_bytes());
-  if (settings.has_evict_after_ms()) out["evict_after_ms"] = limit(settings.evict_after_ms());
-  if (settings.has_local_retention_ms())
-    out["local_retention_ms"] = limit(settings.local_retention_ms());
-  if (settings.has_divert_pushes()) out["divert"] = divert_text(settings.divert_pushes());
 }
 
 std::string audited_members(const Document& document) {
@@ -316,7 +299,7 @@ std::string document_json(const Document& document, const DocumentSet& all, bool
   };
   if (document.kind() == Document::SEARCH) out["owner"] = nullptr;
   add_text("owner", document.owner());
-  add_policy_members(document.settings(), out);
+  add_setting_members(net::settings_of(document.settings()), out);
   add_names("streams", document.streams());
   if (!document.streams().empty()) out["query"] = document.query();
   if (document.drop()) out["drop"] = true;

@@ -103,9 +103,9 @@ ServiceReply documents_reply(std::string_view text) {
 void commit_document(const ServiceContext& context, const Call& call,
                      const schema::DocumentCommand& change, Respond respond) {
   const Router& router = context.router;
-  const schema::ChangeStream& policy = change.document().settings();
-  const auto permitted =
-      check_may_tier(router, context.access, call.caller, net::settings_of(policy));
+  const net::StreamSettings policy = net::settings_of(change.document().settings());
+  auto permitted = check_may_tier(router, context.access, call.caller, policy);
+  if (permitted) permitted = check_setting_levels(router, policy);
   if (!permitted) return respond(failure(permitted.error()));
   schema::MetaCommand command;
   *command.mutable_documents() = change;
@@ -123,7 +123,7 @@ void commit_document(const ServiceContext& context, const Call& call,
     const schema::Document* const stored = documents->find(kind, id);
     respond(documents_reply(stored == nullptr ? "{}" : document_json(*stored, *documents, true)));
   };
-  const bool tiers = policy.has_local_retention_ms() && policy.local_retention_ms() >= 0;
+  const bool tiers = policy.local_retention_ms >= 0;
   router.on_meta(call.audit, [payload = payload_of(command), deadline = call.deadline, use, tiers,
                               done = std::move(done)](MetaGroup& meta) mutable {
     const auto allowed = tiers ? meta.check_can_tier() : Result<void>();

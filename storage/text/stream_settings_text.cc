@@ -19,25 +19,25 @@ Result<std::uint32_t> parse_shard_count(std::string_view text) {
               "0 is not a valid shard count; a stream has at least 1 shard");
 }
 
-Result<std::chrono::milliseconds> parse_retention(std::string_view text) {
-  if (text == "forever") return std::chrono::milliseconds(-1);
+Result<std::int64_t> parse_retention(std::string_view text) {
+  if (text == "forever") return -1;
   TRY_ASSIGN(retention, parse_duration(text));
-  if (retention.count() > 0) return std::chrono::ceil<std::chrono::milliseconds>(retention);
+  if (retention.count() > 0) return std::chrono::ceil<std::chrono::milliseconds>(retention).count();
   return fail(
       Errc::kInvalidArgument,
       fmt::format("'{}' would keep nothing; write how long to keep records, like 7d, or 'forever'",
                   text));
 }
 
-Result<std::chrono::milliseconds> parse_local_retention(std::string_view text) {
-  if (text == "forever") return std::chrono::milliseconds(-1);
+Result<std::int64_t> parse_local_retention(std::string_view text) {
+  if (text == "forever") return -1;
   if (text == "off") return kTierOff;
   TRY_ASSIGN(age, parse_duration(text));
-  return std::chrono::ceil<std::chrono::milliseconds>(age);
+  return std::chrono::ceil<std::chrono::milliseconds>(age).count();
 }
 
 std::string age_limit_text(std::int64_t retention_ms) {
-  if (retention_ms == kTierOff.count()) return "off";
+  if (retention_ms == kTierOff) return "off";
   return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));
 }
 
@@ -68,11 +68,13 @@ std::string eviction_policy_text(std::chrono::milliseconds policy) {
   return policy.count() == 0 ? "after:0s" : "after:" + exact_period(policy);
 }
 
-Result<bool> parse_divert(std::string_view text) {
-  if (text == "pushes" || text == "never") return text == "pushes";
+Result<std::int64_t> parse_divert(std::string_view text) {
+  if (text == "pushes" || text == "never") return text == "pushes" ? 1 : 0;
   return fail(Errc::kInvalidArgument, fmt::format("'{}' is invalid; write pushes or never", text));
 }
 
-std::string divert_text(bool divert_pushes) { return divert_pushes ? "pushes" : "never"; }
+std::string divert_text(std::int64_t divert_pushes) {
+  return divert_pushes != 0 ? "pushes" : "never";
+}
 
 }  // namespace lignum

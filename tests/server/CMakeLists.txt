@@ -37,7 +37,7 @@ lignum_test(server_node_tests
     service/request_validation_test.cc service/listing_test.cc service/node_test.cc
     service/query_read_test.cc access/token_test.cc service/users_test.cc service/watch_test.cc
     service/catch_up_monitor_test.cc service/request_accounting_test.cc service/operation_test.cc
-    service/tail_pacing_test.cc service/documents_test.cc
+    service/tail_pacing_test.cc service/documents_test.cc service/stream_setting_table_test.cc
   LIBRARIES lignum_service lignum_client lignum_query lignum_sim
   LABELS server)
 target_compile_definitions(server_node_tests PRIVATE

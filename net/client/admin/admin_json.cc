@@ -10,6 +10,7 @@
 #include <boost/json/value.hpp>
 #include <chrono>
 #include <cstdint>
+#include <expected>
 #include <map>
 #include <optional>
 #include <set>
@@ -21,6 +22,9 @@
 
 #include "net/client/admin/admin_types.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -52,44 +56,19 @@ json::object json_tier(const StreamDescription::Tier& tier) {
   return out;
 }
 
-Result<std::chrono::milliseconds> milliseconds_or_null(const std::optional<std::string>& text) {
-  if (!text) return std::chrono::milliseconds(-1);
-  TRY_ASSIGN(count, parse_whole_number(*text, INT64_MAX));
-  return std::chrono::milliseconds(count);
+Result<std::int64_t> parse_milliseconds(std::string_view text) {
+  TRY_ASSIGN(count, parse_whole_number(text, INT64_MAX));
+  return static_cast<std::int64_t>(count);
 }
 
-Result<void> read_common_setting(std::string_view name, const std::optional<std::string>& text,
-                                 auto& settings) {
-  const auto set = [name](auto& setting, const auto& parsed) -> Result<void> {
-    if (!parsed)
-      return fail(parsed.error().code(), fmt::format("{}: {}", name, parsed.error().message()));
-    setting = *parsed;
-    return {};
-  };
-  if (name == "shard_count") return set(settings.shards, parse_shard_count(text.value_or("null")));
-  if (name == "retention")
-    return set(settings.retention, parse_retention(text.value_or("forever")));
-  if (name == "retention_ms") {
-    const auto age = milliseconds_or_null(text);
-    if (!age || age->count() != 0) return set(settings.retention, age);
-    return fail(Errc::kInvalidArgument,
-                "a retention of 0 would keep nothing; write null for no limit");
+Error unknown_stream_setting(std::string_view name) {
+  std::string known = "shard_count";
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    known += fmt::format(", {}", def.name);
+    if (def.json_name != def.name) known += fmt::format(", {}", def.json_name);
   }
-  if (name == "retention_bytes")
-    return set(settings.retention_bytes, parse_retention_bytes(text.value_or("unlimited")));
-  if (name == "local_retention")
-    return set(settings.local_retention, parse_local_retention(text.value_or("forever")));
-  if (name == "local_retention_ms")
-    return set(settings.local_retention, milliseconds_or_null(text));
-  if (name == "evict")
-    return set(settings.evict_after, parse_eviction_policy(text.value_or("never")));
-  if (name == "evict_after_ms") return set(settings.evict_after, milliseconds_or_null(text));
-  if (name == "divert") return set(settings.divert_pushes, parse_divert(text.value_or("never")));
-  return fail(Errc::kInvalidArgument,
-              fmt::format("unknown setting '{}'; use shard_count, retention, retention_ms, "
-                          "retention_bytes, local_retention, local_retention_ms, evict, "
-                          "evict_after_ms, divert or compact",
-                          name));
+  return {Errc::kInvalidArgument,
+          fmt::format("unknown setting '{}'; use {} or compact", name, known)};
 }
 
 Result<std::vector<AccessRule>> access_rules_in(const json::value& value) {
@@ -121,9 +100,34 @@ Result<std::uint64_t> quota_rate_in(std::string_view name, const json::value& va
 
 }  // namespace
 
+void add_setting_members(const net::StreamSettings& settings, json::object& out) {
+  if (settings.shards) out["shard_count"] = *settings.shards;
+  for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
+    const std::optional<std::int64_t> value = settings.*def.member;
+    if (!value) continue;
+    const json::value number = *value < 0 ? json::value() : json::value(*value);
+    out[def.json_name] = def.is_keyword ? json::value(def.print(*value)) : number;
+  }
+}
+
 Result<void> read_stream_setting(std::string_view name, const std::optional<std::string>& text,
-                                 StreamOptions& settings) {
-  if (name != "compact") return read_common_setting(name, text, settings);
+                                 net::StreamSettings& settings) {
+  const auto set = [name](auto& setting, const auto& parsed) -> Result<void> {
+    if (!parsed)
+      return fail(parsed.error().code(), fmt::format("{}: {}", name, parsed.error().message()));
+    setting = *parsed;
+    return {};
+  };
+  if (name == "shard_count") return set(settings.shards, parse_shard_count(text.value_or("null")));
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    if (name != def.name && name != def.json_name) continue;
+    const auto parse = name == def.name ? def.parse : parse_milliseconds;
+    const Result<std::int64_t> value = text ? parse(*text) : def.null_value;
+    if (name != "retention_ms" || value != 0) return set(settings.*def.member, value);
+    return fail(Errc::kInvalidArgument,
+                "a retention of 0 would keep nothing; write null for no limit");
+  }
+  if (name != "compact") return std::unexpected(unknown_stream_setting(name));
   if (text != "true" && text != "false") {
     return fail(Errc::kInvalidArgument,
                 fmt::format("compact: '{}' is not true or false", text.value_or("null")));
@@ -132,23 +136,11 @@ Result<void> read_stream_setting(std::string_view name, const std::optional<std:
   return {};
 }
 
-Result<void> read_stream_setting(std::string_view name, const std::optional<std::string>& text,
-                                 StreamChanges& settings) {
-  if (name != "compact") return read_common_setting(name, text, settings);
-  return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");
-}
-
 json::object json_stream(const StreamDescription& stream) {
   json::object out;
   out["name"] = stream.name;
   out["id"] = stream.id.value();
-  out["shard_count"] = stream.shards.size();
-  if (stream.retention) out["retention_ms"] = stream.retention->count();
-  if (stream.retention_bytes) out["retention_bytes"] = *stream.retention_bytes;
-  if (stream.evict_after) out["evict_after_ms"] = stream.evict_after->count();
-  if (const auto age = stream.local_retention)
-    out["local_retention_ms"] = age->count() < 0 ? json::value() : json::value(age->count());
-  if (stream.divert_pushes) out["divert"] = divert_text(true);
+  add_setting_members(net::current_settings(stream), out);
   if (stream.is_topic) out["topic"] = true;
   if (!stream.config.empty()) {
     json::object& config = out["config"].emplace_object();

@@ -18,6 +18,7 @@
 
 #include "net/client/admin/admin_types.h"
 #include "net/client/client.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 
@@ -33,15 +34,14 @@ void add_stream_counters(const StreamDescription& stream, boost::json::object& o
 // A shard as describe_stream() returns it.
 [[nodiscard]] boost::json::object json_shard(const StreamDescription::Shard& shard);
 
-// Applies one member of a JSON object of settings, which can have the settings of json_stream() and
-// their text forms. `text` is the value without quotes, or nothing for null, which removes a limit.
-// Fails with kInvalidArgument.
+// Adds a member for each setting that is given, except for topic settings. No limit is null.
+void add_setting_members(const net::StreamSettings& settings, boost::json::object& out);
+// Applies one member of a JSON object of settings, which can have the members above, their text
+// forms and `compact`. `text` is the value without quotes, or nothing for null, which removes a
+// limit. Fails with kInvalidArgument.
 [[nodiscard]] Result<void> read_stream_setting(std::string_view name,
                                                const std::optional<std::string>& text,
-                                               StreamOptions& settings);
-[[nodiscard]] Result<void> read_stream_setting(std::string_view name,
-                                               const std::optional<std::string>& text,
-                                               StreamChanges& settings);
+                                               net::StreamSettings& settings);
 
 // The lag of a consumer group over a set of shards.
 struct ConsumerLag {

@@ -21,6 +21,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
@@ -79,11 +80,6 @@ void add_shards(const net::StreamRoute& stream, GroupShards& shards) {
   }
 }
 
-Result<void> check_divert_level(const Router& router, const net::StreamSettings& settings) {
-  if (!settings.divert_pushes) return {};
-  return router.metadata().require_feature_level(kDivertLevel, "the stream setting divert");
-}
-
 PlacementRule placement_rule(const Router& router) {
   return router.metadata().feature_level() >= kDistinctGroupsLevel ? PlacementRule::kConsecutive
                                                                    : PlacementRule::kHashed;
@@ -94,7 +90,7 @@ PlacementRule placement_rule(const Router& router) {
 Result<net::StreamSettings> requested_settings(const Router& router,
                                                const CreateStreamRequest& request,
                                                std::size_t shards) {
-  TRY(check_divert_level(router, request.settings));
+  TRY(check_setting_levels(router, request.settings));
   net::StreamSettings settings = request.settings;
   TRY_ASSIGN(stream,
              update_stream({.id = {}, .name = request.name, .shards = std::vector<GroupId>(shards)},
@@ -109,10 +105,10 @@ Result<net::StreamSettings> requested_settings(const Router& router,
 }
 
 // Returns the setting for a new stream, given the one that its request or a policy has `chosen`.
-std::optional<bool> initial_divert(const Router& router, const CreateStreamRequest& request,
-                                   std::optional<bool> chosen) {
+std::optional<std::int64_t> initial_divert(const Router& router, const CreateStreamRequest& request,
+                                           std::optional<std::int64_t> chosen) {
   const bool by_default = request.for_pushes && router.metadata().feature_level() >= kDivertLevel;
-  return chosen.value_or(by_default) ? std::optional(true) : std::nullopt;
+  return chosen.value_or(by_default ? 1 : 0) != 0 ? std::optional<std::int64_t>(1) : std::nullopt;
 }
 
 // The shards of the streams that were created or changed since `before`. Returns nothing if the
@@ -192,6 +188,17 @@ bool may_use_reserve(const net::StreamSettings& settings, bool has_pending_limit
 }
 
 }  // namespace
+
+Result<void> check_setting_levels(const Router& router, const net::StreamSettings& settings) {
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    // A local retention is stored only if it makes the stream tiered; see check_can_tier().
+    if (def.member == &net::StreamSettings::local_retention_ms) continue;
+    if (def.level == kFirstFeatureLevel || !(settings.*def.member)) continue;
+    TRY(router.metadata().require_feature_level(def.level,
+                                                fmt::format("the stream setting {}", def.name)));
+  }
+  return {};
+}
 
 MetaGroup::MetaGroup(Deps deps, Env& env, Router& router)
     : Group(std::move(deps.replica), deps.applied, std::move(deps.state), env,
@@ -635,7 +642,7 @@ void MetaGroup::change_stream(const std::string& name, net::StreamSettings setti
       use = EntryUse::kFreesSpace;
     if (updated && !was_tiered) settings.local_retention_ms = updated->local_retention_ms;
   }
-  auto allowed = check_divert_level(router_, settings);
+  auto allowed = check_setting_levels(router_, settings);
   if (allowed && settings.local_retention_ms && !was_tiered) allowed = check_can_tier();
   if (!allowed) return reply(refuse(allowed.error()));
   execute(

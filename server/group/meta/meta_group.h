@@ -65,6 +65,11 @@ struct CreateStreamRequest {
   bool from_kafka = false;
 };
 
+// Fails with kUnsupported if the cluster's feature level is too low for one of the settings. An
+// older replica would ignore it, so every command with settings must pass this check.
+[[nodiscard]] Result<void> check_setting_levels(const Router& router,
+                                                const net::StreamSettings& settings);
+
 struct CreateStreamOutcome {
   net::StreamRoute stream;
   // True if a matching stream already existed, so that nothing was created.

@@ -13,6 +13,8 @@
 
 #include "net/client/admin/admin_json.h"
 #include "net/client/client.h"
+#include "net/client/proto_convert.h"
+#include "net/routing/stream_route.h"
 #include "raft/base/error.h"
 #include "server/http/api/admin_request.h"
 #include "server/http/exchange.h"
@@ -44,29 +46,27 @@ json::object json_deleted(const DeletedStream& stream) {
   return {{"name", stream.name}, {"due", rfc3339(stream.purged_at, Zone::kUtc)}};
 }
 
-// Reads the body of PUT into StreamOptions, or that of PATCH into StreamChanges.
-Result<void> take_settings(const json::object& body, auto& settings) {
-  for (const auto& [key, value] : body) {
-    const auto text = value.is_null() ? std::nullopt : std::optional(text_of(value));
-    TRY(read_stream_setting({key.data(), key.size()}, text, settings));
-  }
-  return {};
+Result<void> take_setting(std::string_view name, const json::value& value,
+                          net::StreamSettings& settings) {
+  return read_stream_setting(name, value.is_null() ? std::nullopt : std::optional(text_of(value)),
+                             settings);
 }
 
-Result<StreamOptions> read_settings(std::string_view body) {
-  StreamOptions options;
-  if (body.find_first_not_of(" \t\r\n") == std::string::npos) return options;
+// Reads the body of PUT.
+Result<net::StreamSettings> read_settings(std::string_view body) {
+  net::StreamSettings settings;
+  if (body.find_first_not_of(" \t\r\n") == std::string::npos) return settings;
   boost::system::error_code error;
   const json::value parsed = json::parse({body.data(), body.size()}, error);
   if (error || !parsed.is_object()) {
     return fail(Errc::kInvalidArgument,
                 "the body must be a JSON object such as {\"shard_count\":8}");
   }
-  TRY(take_settings(parsed.get_object(), options));
-  if (!options.config.empty() && (options.retention || options.retention_bytes)) {
+  for (const auto& [name, value] : parsed.get_object()) TRY(take_setting(name, value, settings));
+  if (!settings.config.empty() && (settings.retention_ms || settings.retention_bytes)) {
     return fail(Errc::kInvalidArgument, "a compacted stream cannot have a retention");
   }
-  return options;
+  return settings;
 }
 
 }  // namespace
@@ -83,9 +83,9 @@ HandlerResult create_stream(const HandlerContext& backend, Exchange& exchange) {
   Content content(backend.memory);
   TRY_ASSIGN(body, content.decode(request, kBodyMax));
   TRY(backend.memory.scratch(storage::parser_bytes(body)));
-  TRY_ASSIGN(options, read_settings(body));
+  TRY_ASSIGN(settings, read_settings(body));
   const std::string& name = request.path.at(2);
-  const auto stream = backend.client.create_stream(name, options);
+  const auto stream = backend.client.create_stream(name, net::stream_options(settings));
   // Refusals are logged centrally for all requests.
   if (stream) backend.log.note(exchange.caller(), {.action = "create stream", .name = name});
   if (!stream) return std::unexpected(stream.error());
@@ -96,9 +96,14 @@ HandlerResult change_stream(const HandlerContext& backend, Exchange& exchange) {
   TRY(exchange.request().check_parameters({"now"}));
   TRY_ASSIGN(now, exchange.request().flag("now"));
   TRY_ASSIGN(body, admin_body(backend, exchange));
-  StreamChanges changes;
+  net::StreamSettings settings;
+  for (const auto& [name, value] : body.root().get_object()) {
+    if (name == "compact")
+      return fail(Errc::kInvalidArgument, "compact can be set only when a stream is created");
+    TRY(take_setting(name, value, settings));
+  }
+  StreamChanges changes = net::stream_changes(settings);
   changes.now = now;
-  TRY(take_settings(body.root().get_object(), changes));
   TRY_ASSIGN(stream, backend.client.change_stream(exchange.request().path.at(2), changes));
   return admin_reply(json_stream(stream));
 }

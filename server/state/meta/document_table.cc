@@ -18,6 +18,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/proto/parse_proto.h"
 #include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/stream_validation.h"
@@ -93,9 +94,11 @@ void complete_from_policy(net::StreamSettings& settings, const net::StreamSettin
   if (!settings.retention_bytes)
     settings.retention_bytes = limit(policy.retention_bytes, of_node.retention_bytes);
   if (holds_state) return;
-  if (!settings.divert_pushes) settings.divert_pushes = policy.divert_pushes;
-  if (!settings.evict_after_ms) settings.evict_after_ms = policy.evict_after_ms;
-  if (takes_default_tiering(settings)) settings.local_retention_ms = policy.local_retention_ms;
+  for (const net::StreamSettingDef& def : net::kStreamSettings) {
+    if (def.member == &net::StreamSettings::local_retention_ms && !takes_default_tiering(settings))
+      continue;
+    if (!(settings.*def.member)) settings.*def.member = policy.*def.member;
+  }
 }
 
 }  // namespace

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "net/routing/stream_route.h"
+#include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "server/base/stream_validation.h"
 #include "storage/format/record_batch.h"
@@ -267,7 +267,7 @@ std::string requested_config(const net::StreamSettings& settings, std::string_vi
 // `stream` already has the topic settings of the update.
 Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& update) {
   const std::string enable = requested_config(update, kRemoteStorageEnable);
-  if (update.local_retention_ms == kTierOff.count()) {
+  if (update.local_retention_ms == kTierOff) {
     stream.local_retention_ms.reset();
     return {};
   }
@@ -302,10 +302,6 @@ Result<void> set_tiering(net::StreamRoute& stream, const net::StreamSettings& up
 std::string_view cleanup_policy(const net::StreamRoute& stream) {
   const auto found = stream.config.find(kCleanupPolicy);
   return found == stream.config.end() ? std::string_view() : found->second;
-}
-
-std::string eviction_text(std::int64_t after_ms) {
-  return eviction_policy_text(std::chrono::milliseconds(after_ms));
 }
 
 }  // namespace
@@ -345,23 +341,18 @@ net::StreamSettings with_defaults(net::StreamSettings settings, const net::Strea
 std::vector<SettingText> describe_settings(const net::StreamSettings& settings,
                                            const net::StreamRoute* old) {
   std::vector<SettingText> texts;
-  const auto add = [&](std::string_view name, const auto& value, auto old_value, auto print) {
-    if (!value) return;
-    const auto& new_value = *value;
-    texts.push_back({.name = name,
-                     .value = print(new_value),
-                     .old_value = old == nullptr ? "" : print(old_value)});
-  };
-  const net::StreamRoute none;
-  const net::StreamRoute& was = old == nullptr ? none : *old;
-  add("shards", settings.shards, was.shards.size(),
-      [](auto count) { return std::to_string(count); });
-  add("retention", settings.retention_ms, was.retention_ms, age_limit_text);
-  add("retention_bytes", settings.retention_bytes, was.retention_bytes, size_limit_text);
-  add("evict", settings.evict_after_ms, was.evict_after_ms, eviction_text);
-  add("local_retention", settings.local_retention_ms, was.local_retention_ms,
-      [](std::optional<std::int64_t> ms) { return ms ? age_limit_text(*ms) : "off"; });
-  add("divert", settings.divert_pushes, was.divert_pushes, divert_text);
+  if (settings.shards) {
+    texts.push_back({.name = "shards",
+                     .value = std::to_string(*settings.shards),
+                     .old_value = old == nullptr ? "" : std::to_string(old->shards.size())});
+  }
+  for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
+    const std::optional<std::int64_t> value = settings.*def.member;
+    if (!value) continue;
+    texts.push_back({.name = def.name,
+                     .value = def.print(*value),
+                     .old_value = old == nullptr ? "" : def.print(def.current(*old))});
+  }
   return texts;
 }
 
@@ -393,10 +384,9 @@ Result<void> check_same_settings(const net::StreamRoute& stream,
 }
 
 bool affects_deletion(const net::StreamRoute& before, const net::StreamRoute& after) {
-  return after.retention_ms != before.retention_ms ||
-         after.retention_bytes != before.retention_bytes ||
-         after.evict_after_ms != before.evict_after_ms ||
-         after.local_retention_ms != before.local_retention_ms;
+  return std::ranges::any_of(net::kStreamSettings, [&](const net::StreamSettingDef& def) {
+    return def.effect != net::SettingEffect::kNone && def.current(before) != def.current(after);
+  });
 }
 
 std::span<const ConfigDef> config_defs() { return kConfigDefs; }
@@ -462,7 +452,7 @@ Result<net::StreamRoute> update_stream(net::StreamRoute stream, const net::Strea
                             stream.name));
   }
   if (update.evict_after_ms) TRY(set_eviction(stream, *update.evict_after_ms));
-  stream.divert_pushes = update.divert_pushes.value_or(stream.divert_pushes);
+  if (update.divert_pushes) stream.divert_pushes = *update.divert_pushes != 0;
   TRY(set_tiering(stream, update));
   derive_retention(stream);
   cancel_pending_limits(stream, update);
