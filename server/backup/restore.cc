@@ -764,6 +764,8 @@ class Restore {
   void reserve_compacted_offsets(GroupId group, ShardKey log, Offset end) {
     Part* const part = part_of(net::owner_of_compacted_log(log), group);
     if (part == nullptr || part->compacted) return;
+    // A shard with offloaded records is not compacted (ShardLayout).
+    if (part->local_start.value() > part->end.start()) return;
     CompactedPart empty{.start = Offset(part->end.start()), .state = {}, .log = {}};
     empty.state.current.below = empty.start;
     empty.state.current.stored_at = end;
