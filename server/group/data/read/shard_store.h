@@ -1,24 +1,26 @@
 #pragma once
 
 // Answers two questions for a data group: where is a record of a shard, and may this replica serve
-// it? Take offset 5,000 of the section `key`:
+// it? Take offset 5,000:
 //
-//     const auto shard = store.open(key);        // fails if this replica may not serve the shard
-//     shard->layout().source_of(Offset(5000));   // kLog, kCompactedLog or kTier
+//     const auto shard = store.open(key);   // fails if this replica may not serve the shard
+//     if (shard && shard->state().start <= Offset(5000) && Offset(5000) < shard->state().next)
+//       shard->layout().source_of(Offset(5000));   // kTier, kCompactedLog or kLog
 //
 //             start                      log_start                next
 //     deleted   |  tier, or compacted log   |   the group's log     |   uncommitted
 //
 // Any replica, leader or follower, may serve the offsets [start, next) of a shard that open()
 // accepts, because both bounds come from applied entries (invariant C3). Its answer may be stale,
-// but it is never wrong. An offset below `start` is deleted. An offset above `next` may exist on
-// another replica, so only a confirmed leader reports it as out of range. Erased records keep their
-// offsets, and are served as placeholders. Compaction changes records that were already readable,
-// so a replica serves a compacted stream only if it was up to date a second ago
-// (ShardReader::kCompactedStalenessMax).
+// but it is never wrong. An offset above `next` may exist on another replica, so only a confirmed
+// leader reports it as out of range. Erased records keep their offsets, and are served as
+// placeholders. Compaction changes records that were already readable, so ShardReader, which
+// fetches the records, has one more rule: a replica serves a compacted stream only if it was up to
+// date a second ago.
 //
-// ShardReader and ShardSearcher fetch the records. A shard that has moved has one section in each
-// of its groups, and the services find the one for an offset (net/routing/shard_moves.h).
+// A shard that has moved consists of sections, one in each group that has stored it
+// (net/routing/shard_moves.h). The services find the section of an offset first. A key here names
+// one section, and the offsets below its `start` may belong to an older one.
 
 #include <cstddef>
 #include <cstdint>
@@ -53,7 +55,7 @@ class ShardStore;
 
 // A shard that this replica may serve, with the lookups between its offsets and append times. The
 // log alone would take its first local record for the shard's first one, and retention would then
-// delete all offloaded ones (invariant E13). tests/tidy therefore forbids its lookups elsewhere.
+// delete all offloaded ones (invariant E13). tests/tidy therefore lists the files that may ask it.
 //
 // A view is valid until the current task of the reactor ends: open it again after every wait. No
 // lookup waits. One that needs the footer of a sealed segment fails with NeedsFooter, and the
@@ -129,7 +131,7 @@ class ShardStore {
   // Returns nullopt if open() fails.
   [[nodiscard]] std::optional<ShardBounds> bounds(ShardKey key);
   // Returns a shard's offset range, size and other statistics. Fails like open(), but with
-  // kNotFound if the shard was dropped, and so will never be served.
+  // kNotFound if the shard was dropped, even if it was then reopened.
   [[nodiscard]] std::expected<ShardStatusOutcome, Refusal> status(ShardKey key);
   // True if the leader must not open the section, because the group has dropped it (invariant G2).
   [[nodiscard]] bool stays_closed(ShardKey key) const;
