@@ -298,7 +298,7 @@ class ShardProbe {
     EXPECT_EQ(bulk.response.failure().message(), "");
     wire::BulkResult result;
     // A scan omits a shard in which it has found nothing.
-    result.set_unchanged(true);
+    if (bulk.response.bulk().scanned()) result.set_unchanged(true);
     if (bulk.response.bulk().results_size() > 0) result = bulk.response.bulk().results(0);
     served_in_bulk_ = result.outcome_case() != wire::BulkResult::OUTCOME_NOT_SET;
     return served_in_bulk_ ? std::optional(result) : std::nullopt;

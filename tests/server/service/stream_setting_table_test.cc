@@ -21,6 +21,9 @@ TEST(StreamSettingTable, EachSettingReachesTheStateAndIsReported) {
     given.*def.member = def.parse(def.print(1)).value();
     const wire::Request request = net::change_stream_request("app", net::stream_changes(given));
     EXPECT_EQ(stored_feature_level(request.min_feature_level()), def.level);
+    // Only three settings are older than feature levels.
+    EXPECT_EQ(def.level == kFirstFeatureLevel,
+              def.name == "retention" || def.name == "retention_bytes" || def.name == "evict");
 
     const auto changed = update_stream({.name = "app"}, net::settings_of(request.change_stream()));
     wire::StreamInfo info;
