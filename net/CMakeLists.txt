@@ -26,7 +26,7 @@ function(lignum_schema_library name kind)
 endfunction()
 
 lignum_schema_library(lignum_wire_schema library
-  access alerts client cluster consumers counts documents moves)
+  access alerts client cluster consumers counts documents moves stream_settings)
 lignum_schema_library(lignum_peer_schema library peer)
 
 # Cluster keys and TLS.
@@ -126,6 +126,7 @@ lignum_library(lignum_client
 add_library(lignum::client ALIAS lignum_client)
 
 lignum_schema_library(lignum_schema front_end backup commands rules tier_head)
+target_link_libraries(lignum_schema PUBLIC lignum_wire_schema)
 lignum_schema_library(lignum_alert_schema front_end alert_log)
 target_link_libraries(lignum_alert_schema PUBLIC lignum_schema)
 

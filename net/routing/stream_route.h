@@ -179,8 +179,9 @@ struct StreamSettings {
     if (!message.has_retention_bytes()) settings.retention_bytes.reset();
   }
   if (message.has_evict_after_ms()) settings.evict_after_ms = message.evict_after_ms();
-  if (message.has_local_retention_ms()) settings.local_retention_ms = message.local_retention_ms();
-  if (message.has_divert_pushes()) settings.divert_pushes = message.divert_pushes() ? 1 : 0;
+  const auto& added = message.settings();
+  if (added.has_local_retention_ms()) settings.local_retention_ms = added.local_retention_ms();
+  if (added.has_divert_pushes()) settings.divert_pushes = added.divert_pushes() ? 1 : 0;
   return settings;
 }
 void encode_settings(const StreamSettings& settings, auto& message) {
@@ -188,8 +189,11 @@ void encode_settings(const StreamSettings& settings, auto& message) {
   if (settings.retention_ms) message.set_retention_ms(*settings.retention_ms);
   if (settings.retention_bytes) message.set_retention_bytes(*settings.retention_bytes);
   if (settings.evict_after_ms) message.set_evict_after_ms(*settings.evict_after_ms);
-  if (settings.local_retention_ms) message.set_local_retention_ms(*settings.local_retention_ms);
-  if (settings.divert_pushes) message.set_divert_pushes(*settings.divert_pushes != 0);
+  // Even an empty `settings` message would change the bytes of feature level 1.
+  if (settings.local_retention_ms)
+    message.mutable_settings()->set_local_retention_ms(*settings.local_retention_ms);
+  if (settings.divert_pushes)
+    message.mutable_settings()->set_divert_pushes(*settings.divert_pushes != 0);
   encode_config(settings.config, *message.mutable_config());
 }
 
@@ -218,8 +222,9 @@ void decode_current_settings(const auto& message, StreamRoute& stream) {
   stream.retention_ms = message.retention_ms();
   stream.retention_bytes = message.retention_bytes();
   if (message.has_evict_after_ms()) stream.evict_after_ms = message.evict_after_ms();
-  if (message.has_local_retention_ms()) stream.local_retention_ms = message.local_retention_ms();
-  stream.divert_pushes = message.divert_pushes();
+  const auto& added = message.settings();
+  if (added.has_local_retention_ms()) stream.local_retention_ms = added.local_retention_ms();
+  stream.divert_pushes = added.divert_pushes();
   stream.from_kafka = message.from_kafka();
   if (message.has_pending()) stream.pending = decode_pending(message.pending());
   stream.returned_as = StreamId(message.returned_as());
@@ -229,8 +234,9 @@ void encode_current_settings(const StreamRoute& stream, auto& message) {
   message.set_retention_ms(stream.retention_ms);
   message.set_retention_bytes(stream.retention_bytes);
   if (stream.evict_after_ms >= 0) message.set_evict_after_ms(stream.evict_after_ms);
-  if (stream.local_retention_ms) message.set_local_retention_ms(*stream.local_retention_ms);
-  if (stream.divert_pushes) message.set_divert_pushes(true);
+  if (stream.local_retention_ms)
+    message.mutable_settings()->set_local_retention_ms(*stream.local_retention_ms);
+  if (stream.divert_pushes) message.mutable_settings()->set_divert_pushes(true);
   message.set_from_kafka(stream.from_kafka);
   if (stream.pending) encode_pending(*stream.pending, *message.mutable_pending());
   message.set_returned_as(stream.returned_as.value());

@@ -221,7 +221,7 @@ Result<KnownStream> KnownStreams::find(const std::string& name, IfMissing if_mis
   if (!info) return std::unexpected(info.error());
   const KnownStream stream{.id = StreamId(info->id()),
                            .shards = static_cast<std::uint32_t>(info->shards_size()),
-                           .divert_pushes = info->divert_pushes()};
+                           .divert_pushes = info->settings().divert_pushes()};
   const MutexLock lock(mutex_);
   if (streams_.size() < kStreamsMax) streams_.insert_or_assign(name, stream);
   return stream;

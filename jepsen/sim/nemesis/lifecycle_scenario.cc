@@ -231,7 +231,8 @@ bool LifecycleScenario::create(Stream& stream) {
   request.set_name(stream.name);
   request.set_shards(stream.keys > 0 ? 1 : 2);
   request.set_evict_after_ms(stream.policy.evict_after_ms);
-  if (stream.local_retention_ms) request.set_local_retention_ms(*stream.local_retention_ms);
+  if (stream.local_retention_ms)
+    request.mutable_settings()->set_local_retention_ms(*stream.local_retention_ms);
   const auto set = [&request](const char* name, const char* value) {
     wire::ConfigEntry& entry = *request.add_config();
     entry.set_name(name);

@@ -158,7 +158,7 @@ void TierWorkload::set_local_retention(SimNode& node) {
     if (!random_.chance(1, stream->local_retention_ms ? 20 : 3)) continue;
     wire::Request request;
     request.mutable_change_stream()->set_name(stream->name);
-    request.mutable_change_stream()->set_local_retention_ms(
+    request.mutable_change_stream()->mutable_settings()->set_local_retention_ms(
         kRetentionsMs.at(random_.below(kRetentionsMs.size())));
     send_to_all(request);
   }

@@ -119,7 +119,7 @@ std::vector<SizeRequest> size_requests(std::span<StreamDescription> streams) {
 std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> records,
                                                 const wire::StreamInfo& stream) {
   // Each offloaded batch may take a download of its own.
-  const std::size_t scattered_batches_max = stream.has_local_retention_ms() ? 16 : 500;
+  const std::size_t scattered_batches_max = stream.settings().has_local_retention_ms() ? 16 : 500;
   records = records.first(std::min(records.size(), kEraseRangesMax));
   std::size_t batches = 0;
   WallTime counted;

@@ -74,7 +74,7 @@ class TierYear : public testing::Test, public NodeObserver {
       request.set_name(stream.name);
       request.set_shards(kStreamShards);
       request.set_retention_ms(to_millis(stream.days * kNodeDay));
-      request.set_local_retention_ms(to_millis(7 * kNodeDay));
+      request.mutable_settings()->set_local_retention_ms(to_millis(7 * kNodeDay));
       call.deadline = world_.now() + 10 * kSecond;
       call.done = [](const net::CallResult& result) { EXPECT_FALSE(result.error); };
       client_.call(std::move(call));

@@ -111,7 +111,7 @@ class PublishTest : public ClusterTest {
   void set_local_retention(std::int64_t ms) {
     wire::Request request;
     request.mutable_change_stream()->set_name("app");
-    request.mutable_change_stream()->set_local_retention_ms(ms);
+    request.mutable_change_stream()->mutable_settings()->set_local_retention_ms(ms);
     ASSERT_FALSE(ask(request).error);
   }
   void append_batches(int count, std::uint32_t shard = 0) {

@@ -475,7 +475,7 @@ class TierRestore : public RestoreTest {
   void set_local_retention(std::int64_t ms) {
     wire::Request request;
     request.mutable_change_stream()->set_name("app");
-    request.mutable_change_stream()->set_local_retention_ms(ms);
+    request.mutable_change_stream()->mutable_settings()->set_local_retention_ms(ms);
     ASSERT_FALSE(ask(cluster, request).error);
   }
   net::BackupRepository source() { return {store, net::cluster_name(backup.cluster_id()), keys}; }

@@ -230,13 +230,13 @@ TEST_P(FeatureLevelTest, StreamsDivertPushesOnlyFromTheirLevel) {
     request.mutable_create_stream()->set_for_pushes(true);
     const wire::StreamInfo stream = call(request).create_stream().stream();
     EXPECT_EQ(stream.name(), name);
-    return stream.divert_pushes();
+    return stream.settings().divert_pushes();
   };
   wire::Request create = testing::create_request("explicit");
-  create.mutable_create_stream()->set_divert_pushes(true);
+  create.mutable_create_stream()->mutable_settings()->set_divert_pushes(true);
   wire::Request change;
   change.mutable_change_stream()->set_name("before");
-  change.mutable_change_stream()->set_divert_pushes(true);
+  change.mutable_change_stream()->mutable_settings()->set_divert_pushes(true);
   const bool is_supported = previous_ >= kDivertLevel;
   upgrade_all();
   EXPECT_EQ(diverts_by_default("before"), is_supported);
@@ -245,7 +245,7 @@ TEST_P(FeatureLevelTest, StreamsDivertPushesOnlyFromTheirLevel) {
   ASSERT_EQ(refusal(), "");
   EXPECT_EQ(diverts_by_default("before"), is_supported);
   EXPECT_TRUE(diverts_by_default("after"));
-  EXPECT_TRUE(call(change).change_stream().stream().divert_pushes());
+  EXPECT_TRUE(call(change).change_stream().stream().settings().divert_pushes());
 }
 
 TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood) {

@@ -40,7 +40,7 @@ class KafkaTier : public ::testing::Test {
     wire::Request request;
     request.mutable_create_stream()->set_name(kTopic);
     request.mutable_create_stream()->set_shards(1);
-    request.mutable_create_stream()->set_local_retention_ms(to_millis(kHour));
+    request.mutable_create_stream()->mutable_settings()->set_local_retention_ms(to_millis(kHour));
     ASSERT_FALSE(node->call(request).value_or(ServiceReply()).response.has_failure());
     for (int i = 0; i < 4; ++i) client->call(produce_of(testing::make_batch(1, std::nullopt)));
     tier = std::make_unique<testing::ManualTier>(*node,
