@@ -24,7 +24,7 @@ from node_case import NodeCase, main  # noqa: E402
 
 # What these describe is replicated or stored, so that a node of an older version may read it.
 STORED_PROTOS = {"alert_log.proto", "backup.proto", "commands.proto", "peer.proto", "rules.proto",
-                 "tier_head.proto"}
+                 "stream_settings.proto", "tier_head.proto"}
 # The receiver stores no field of these messages themselves, so ignoring one cannot make its state diverge.
 UNSTORED_MESSAGES = {("peer.proto", "RepairReply")}
 
