@@ -1,3 +1,5 @@
+include(python_test.cmake)
+
 # The tidy tests only read source files, so sanitizers and coverage do not apply.
 if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE)
   set(on_sources tidy)

@@ -1,6 +1,6 @@
 # The description of the HTTP API, which logd embeds and serves at /v1/openapi.yaml.
 #
-# Edit it together with the handlers. tests/e2e/openapi_test.py compares it with the routing table,
+# Edit it together with the handlers. tests/e2e/documentation/openapi_test.py compares it with the routing table,
 # sends its example requests to a node, and validates the responses.
 openapi: 3.1.0
 info:

@@ -20,14 +20,20 @@ if(benchmark_FOUND)
   target_link_libraries(formats_bench PRIVATE lignum_formats benchmark::benchmark)
 endif()
 
-# The only test in this directory. Sanitizers replace malloc, and make system calls of their own.
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET logd AND TARGET logctl AND NOT LIGNUM_SANITIZE)
+# Sanitizers replace malloc, and make system calls of their own.
+if(NOT LIGNUM_SANITIZE)
   add_library(append_cost_shim MODULE append_cost_shim.cc)
   target_link_libraries(append_cost_shim PRIVATE lignum_flags)
   set_target_properties(append_cost_shim PROPERTIES
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  add_test(NAME append_cost COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/append_cost_test.py
-    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(append_cost PROPERTIES LABELS e2e TIMEOUT 600 SKIP_RETURN_CODE 77)
+  lignum_python_test(append_cost TIMEOUT 600)
+endif()
+
+# A short run of the benchmark is also a test.
+if(SYSTEM_PYTHON3)
+  add_test(NAME disk_limit_load WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+    COMMAND ${SYSTEM_PYTHON3} -Bm tests.bench.disk_limit_bench ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
+      --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s
+      --search-index false)
+  set_tests_properties(disk_limit_load PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
 endif()

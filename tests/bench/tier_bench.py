@@ -8,7 +8,7 @@ threads offloads the same logs, and prints the CPU time of each thread of the ba
 space   writes more random bytes than the disks hold, replaces a node, and fills the disks during an
         outage. It fails if a disk fills earlier, if appends do not resume, or if a record is lost.
 
-The disks are those of disk_limit_bench.py. See tests/e2e/s3_test.py for installing SeaweedFS.
+The disks are those of disk_limit_bench.py. See tests/e2e/backup/s3_test.py for installing SeaweedFS.
 """
 
 import argparse

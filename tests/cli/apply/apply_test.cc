@@ -1,4 +1,5 @@
-// The parts of `logctl apply` that need no cluster. tests/e2e/apply_test.py runs the command.
+// The parts of `logctl apply` that need no cluster. tests/e2e/streams/apply_test.py runs the
+// command.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Erases a secret from the alerts and metrics of a real node.
 
-    tests/e2e/alerts_erasing_test.py build/dev/bin
+    tests/e2e/alerts/alerts_erasing_test.py build/dev/bin
 """
 
 import subprocess

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Rules and metrics on a real node whose records are deleted, forbidden or hostile.
 
-    tests/e2e/alerts_missed_records_test.py build/dev/bin
+    tests/e2e/alerts/alerts_missed_records_test.py build/dev/bin
 """
 
 import time

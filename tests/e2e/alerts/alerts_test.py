@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Alerts, receivers and metrics from logs, against real nodes and a real Alertmanager.
 
-    tests/e2e/alerts_test.py build/dev/bin [CLASS...]
+    tests/e2e/alerts/alerts_test.py build/dev/bin [CLASS...]
 
 LIGNUM_LEADER_KILLS sets how often the class Failover kills the metadata leader (default: 2).
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """What webhooks get, compared with a real Alertmanager, and who may notify them.
 
-    tests/e2e/receivers_test.py build/dev/bin [CLASS...]
+    tests/e2e/alerts/receivers_test.py build/dev/bin [CLASS...]
 """
 
 import datetime

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Stream policies, saved searches, and the alerts that colleagues can open, on a real node.
 
-    tests/e2e/sharing_test.py build/dev/bin [CLASS...]
+    tests/e2e/alerts/sharing_test.py build/dev/bin [CLASS...]
 """
 
 import json

@@ -28,8 +28,8 @@
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
 #include "storage/text/units.h"
-#include "tests/e2e/append_history.h"
-#include "tests/e2e/load_generator.h"
+#include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
 namespace {

@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "server/http"))
+sys.path.append(str(pathlib.Path(__file__).parents[2] / "server/http"))
 from node import Node  # noqa: E402
 from http_case import wait_until  # noqa: E402
 

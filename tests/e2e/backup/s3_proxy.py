@@ -113,7 +113,7 @@ def proxied_store():
     """
     weed = ROOT / "build/seaweedfs/bin/weed"
     if not weed.exists():
-        print("skipped: SeaweedFS is not installed; see tests/e2e/s3_test.py")
+        print("skipped: SeaweedFS is not installed; see tests/e2e/backup/s3_test.py")
         sys.exit(77)
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """IAM roles and virtual-hosted URLs, with one fake server for S3, STS, ECS and IMDSv2.
 
-    tests/e2e/s3_roles_test.py build/dev/bin
+    tests/e2e/backup/s3_roles_test.py build/dev/bin
 """
 
 import http.server

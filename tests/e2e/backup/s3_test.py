@@ -1,8 +1,8 @@
 #!/usr/bin/env -S python3 -B
 """Backups in a real S3 server, SeaweedFS, behind a proxy that cuts connections.
 
-    python3 -m pip install --target build/seaweedfs -r tests/e2e/s3_requirements.txt
-    tests/e2e/s3_test.py build/dev/bin
+    python3 -m pip install --target build/seaweedfs -r tests/e2e/backup/s3_requirements.txt
+    tests/e2e/backup/s3_test.py build/dev/bin
 
 Exits with 77 if SeaweedFS is not installed.
 """
@@ -22,7 +22,7 @@ import time
 
 from s3_policies import Policies
 
-ROOT = pathlib.Path(__file__).parents[2]
+ROOT = pathlib.Path(__file__).parents[3]
 KEY, SECRET, READER = "lignum", "s3cret/with+signs", "reader"
 EMPTY_LISTING = (b"HTTP/1.1 200 OK\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nConnection: close\r\n"
                  b"Content-Length: 19\r\n\r\n<ListBucketResult/>")

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Readers that keep their position in a consumer group: `--group`, and `group=` over HTTP.
 
-    tests/e2e/group_reader_test.py build/dev/bin [CLASS]
-    LIGNUM_READER_KILLS=50 tests/e2e/group_reader_test.py build/dev/bin Kills
+    tests/e2e/clients/group_reader_test.py build/dev/bin [CLASS]
+    LIGNUM_READER_KILLS=50 tests/e2e/clients/group_reader_test.py build/dev/bin Kills
 
 KafkaClients is skipped without kcat.
 """

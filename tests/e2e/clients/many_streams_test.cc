@@ -16,7 +16,7 @@
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 namespace {

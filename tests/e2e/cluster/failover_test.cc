@@ -24,8 +24,8 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
-#include "tests/e2e/append_history.h"
-#include "tests/e2e/load_generator.h"
+#include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
 namespace {

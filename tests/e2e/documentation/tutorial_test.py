@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Runs the commands of docs/tutorial.md in one shell, as printed, and checks the output that it shows.
 
-    tests/e2e/tutorial_test.py build/dev/bin
+    tests/e2e/documentation/tutorial_test.py build/dev/bin
 
 systemd, apt, the journal and nginx are real, as are the packages' units and scripts. The substitutes are:
 
@@ -117,7 +117,7 @@ def boot(name, cgroup):
     """Returns the PID of the host's systemd."""
     (cgroup / name).mkdir()
     host = subprocess.Popen(["sh", "-c", 'echo 0 > "$0" && exec "$@"', cgroup / name / "cgroup.procs",
-                             *UNSHARE, "--uts", "--ipc", "--cgroup", ROOT / "tests/e2e/tutorial_host.sh",
+                             *UNSHARE, "--uts", "--ipc", "--cgroup", ROOT / "tests/e2e/documentation/tutorial_host.sh",
                              name, os.getcwd(), programs()])
     pid = int(wait_until(pathlib.Path(f"/proc/{host.pid}/task/{host.pid}/children").read_text, name))
     wait_until(lambda: host.poll() is not None or (cgroup / name / "system.slice").exists(), f"systemd on {name}")

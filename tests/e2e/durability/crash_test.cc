@@ -26,8 +26,8 @@
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
-#include "tests/e2e/append_history.h"
-#include "tests/e2e/load_generator.h"
+#include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
 namespace {

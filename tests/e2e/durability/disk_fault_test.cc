@@ -32,7 +32,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "tests/e2e/append_history.h"
+#include "tests/e2e/support/append_history.h"
 
 namespace lignum::cluster {
 namespace {

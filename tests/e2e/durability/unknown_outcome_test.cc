@@ -14,7 +14,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
-#include "tests/e2e/reply_dropping_proxy.h"
+#include "tests/e2e/support/reply_dropping_proxy.h"
 
 namespace lignum::cluster {
 namespace {

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """A crash is one record with the level error or fatal, and the lines around it are unchanged.
 
-    [LIGNUM_SEED=N] tests/e2e/crashes_test.py build/dev/bin
+    [LIGNUM_SEED=N] tests/e2e/inputs/crashes_test.py build/dev/bin
 """
 
 import json

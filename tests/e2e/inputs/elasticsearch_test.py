@@ -2,12 +2,12 @@
 """Writes through the Elasticsearch API, also with rsyslog, syslog-ng and Elastic's clients; and
 tests stream templates and the refusal of HTTP/2.
 
-    tests/e2e/elasticsearch_test.py build/dev/bin [--lines 1000000] [Bulk ...]
+    tests/e2e/inputs/elasticsearch_test.py build/dev/bin [--lines 1000000] [Bulk ...]
 
 The clients are installed with:
 
-    python3 -m pip install --target build/elasticsearch -r tests/e2e/elasticsearch_requirements.txt
-    tests/e2e/elasticsearch_clients/install.sh
+    python3 -m pip install --target build/elasticsearch -r tests/e2e/inputs/elasticsearch_requirements.txt
+    tests/e2e/inputs/elasticsearch_clients/install.sh
 """
 
 import base64
@@ -29,7 +29,7 @@ from input_case import ROOT, SYSLOG_NG, InputCase, line, main, needs_rsyslog
 from http_case import JSON, PUSH_FORMATS, code_blocks, wait_until
 
 INSTALLED = ROOT / "build/elasticsearch"
-DRIVERS = ROOT / "tests/e2e/elasticsearch_clients"
+DRIVERS = ROOT / "tests/e2e/inputs/elasticsearch_clients"
 sys.path.insert(0, str(INSTALLED))
 
 TIME = "2026-12-19T10:00:00.250Z"
@@ -509,7 +509,7 @@ class Rsyslog(ElasticsearchCase):
 ELASTIC_HTTP = next(SYSLOG_NG.glob("**/elastic-http.conf"), None)
 
 
-@unittest.skipUnless(ELASTIC_HTTP, "run tests/e2e/unpack_syslog_ng.sh first")
+@unittest.skipUnless(ELASTIC_HTTP, "run tests/e2e/inputs/unpack_syslog_ng.sh first")
 class SyslogNg(ElasticsearchCase):
     def test_lines_arrive_in_order(self):
         recipe, = [block for block in code_blocks("inputs.md", r"\w*") if "elasticsearch-http" in block]

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Tests ingest rules in every input, across retries, and in the agent.
 
-    tests/e2e/ingest_rules_test.py build/dev/bin [Inputs ...]
+    tests/e2e/inputs/ingest_rules_test.py build/dev/bin [Inputs ...]
 """
 
 import collections

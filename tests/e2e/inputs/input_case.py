@@ -15,7 +15,7 @@ import time
 import unittest
 import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path += [str(ROOT / "tests/server/http"), str(ROOT / "tests/server/kafka")]
 
 from http_case import HttpCase, wait_until  # noqa: E402
@@ -23,7 +23,7 @@ from http_case import HttpCase, wait_until  # noqa: E402
 RSYSLOGD = shutil.which("rsyslogd", path=os.environ["PATH"] + ":/usr/sbin:/sbin")
 SYSLOG_NG = ROOT / "build/syslog-ng"
 
-needs_syslog_ng = unittest.skipUnless((SYSLOG_NG / "usr/sbin/syslog-ng").exists(), "run tests/e2e/unpack_syslog_ng.sh first")
+needs_syslog_ng = unittest.skipUnless((SYSLOG_NG / "usr/sbin/syslog-ng").exists(), "run tests/e2e/inputs/unpack_syslog_ng.sh first")
 
 
 def needs_rsyslog(module):

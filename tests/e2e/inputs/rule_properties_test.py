@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Sends generated records through every input, and checks that they lose exactly what a rule names.
 
-    [LIGNUM_SEED=N] tests/e2e/rule_properties_test.py build/dev/bin
+    [LIGNUM_SEED=N] tests/e2e/inputs/rule_properties_test.py build/dev/bin
 """
 
 import itertools

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """A request has the same fields, level and time in every access log, whatever its visitor sends.
 
-    tests/e2e/server_logs_test.py build/dev/bin
+    tests/e2e/inputs/server_logs_test.py build/dev/bin
 """
 
 import collections

@@ -1,9 +1,9 @@
 #!/usr/bin/env -S python3 -B
 """Sends syslog to a node: from sockets, and from rsyslog and syslog-ng.
 
-    tests/e2e/syslog_test.py build/dev/bin [--lines 1000000] [Rsyslog ...]
+    tests/e2e/inputs/syslog_test.py build/dev/bin [--lines 1000000] [Rsyslog ...]
 
-syslog-ng cannot be installed next to rsyslog; tests/e2e/unpack_syslog_ng.sh puts it into build/.
+syslog-ng cannot be installed next to rsyslog; tests/e2e/inputs/unpack_syslog_ng.sh puts it into build/.
 """
 
 import json

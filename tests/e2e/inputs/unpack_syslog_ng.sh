@@ -2,7 +2,7 @@
 # Unpacks Debian's syslog-ng into build/syslog-ng for syslog_test.py and elasticsearch_test.py.
 # Installing it would remove rsyslog, which the tests need too.
 set -euo pipefail
-directory=$(dirname "${BASH_SOURCE[0]}")/../../build/syslog-ng
+directory=$(dirname "${BASH_SOURCE[0]}")/../../../build/syslog-ng
 rm -rf "$directory"
 mkdir -p "$directory"
 cd "$directory"

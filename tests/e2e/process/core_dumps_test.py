@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """logd and logctl dump no core, which would contain the token, unless LIGNUM_CORE_DUMPS allows it.
 
-    tests/e2e/core_dumps_test.py build/dev/bin
+    tests/e2e/process/core_dumps_test.py build/dev/bin
 """
 
 import os

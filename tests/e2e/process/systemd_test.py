@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 
-DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "server/deploy"
+DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "server/deploy"
 EXPOSURE_MAX = 2.5
 SKIPPED = 77
 

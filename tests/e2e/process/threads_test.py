@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Every thread of logd and logctl has a name of its own kind.
 
-    tests/e2e/threads_test.py build/dev/bin
+    tests/e2e/process/threads_test.py build/dev/bin
 """
 
 import collections

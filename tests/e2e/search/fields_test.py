@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Filters, pipelines, counts, LogQL and the web UI see the same fields, against a real node.
 
-    tests/e2e/fields_test.py build/dev/bin
+    tests/e2e/search/fields_test.py build/dev/bin
 """
 
 import json

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Searches that a node divides: of a shard with several segments, and of many small shards.
 
-    tests/e2e/large_search_test.py build/dev/bin
+    tests/e2e/search/large_search_test.py build/dev/bin
 """
 
 import collections

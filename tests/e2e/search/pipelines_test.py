@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Pipelines in `logctl read` and `tail`, against a real node.
 
-    tests/e2e/pipelines_test.py build/dev/bin
+    tests/e2e/search/pipelines_test.py build/dev/bin
 """
 
 import collections

@@ -2,7 +2,7 @@
 """Long searches show progress on a terminal, and Ctrl-C stops them on the node. Control characters in
 their results do not reach the terminal.
 
-    tests/e2e/search_progress_test.py build/dev/bin
+    tests/e2e/search/search_progress_test.py build/dev/bin
 """
 
 import json

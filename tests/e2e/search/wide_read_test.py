@@ -10,7 +10,7 @@ import signal
 import sys
 import urllib.parse
 
-sys.path.append(str(pathlib.Path(__file__).parents[1] / "bench"))
+sys.path.append(str(pathlib.Path(__file__).parents[2] / "bench"))
 from streams_bench import Cluster, expect, first_screen, next_line  # noqa: E402
 
 STREAMS = 1030

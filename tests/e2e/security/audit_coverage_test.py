@@ -20,7 +20,7 @@ from secrets_test import USERS, decode, wait_for
 from admin import SET, array, each
 from clients.raw import one_partition, pack, text
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "tests/server/http"))
 
 from http_case import loki_json, otlp_json  # noqa: E402

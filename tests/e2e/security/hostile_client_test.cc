@@ -31,7 +31,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 namespace {

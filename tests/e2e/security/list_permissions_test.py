@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Every listing of logctl, HTTP, Loki, Kafka and the metrics, compared with a permission model.
 
-    tests/e2e/list_permissions_test.py build/dev/bin
+    tests/e2e/security/list_permissions_test.py build/dev/bin
 
 Each user has exactly one rule. A listing must equal the model: nothing foreign, nothing missing.
 """

@@ -21,7 +21,7 @@ import tempfile
 import time
 import unittest
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("server/kafka", "server/http")]
+sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / name) for name in ("server/kafka", "server/http")]
 
 from admin import Admin, array  # noqa: E402
 from clients.raw import crc32c, one_partition, pack, text  # noqa: E402

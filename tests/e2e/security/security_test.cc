@@ -30,9 +30,9 @@
 #include "net/tls/cluster_keys.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
-#include "tests/e2e/append_history.h"
-#include "tests/e2e/load_generator.h"
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/load_generator.h"
+#include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 namespace {

@@ -418,7 +418,7 @@ class People(SsoCase):
         super().setUpClass()
         log = cls.directory / "provider.log"
         with log.open("wb") as output:
-            provider = subprocess.Popen(["node", TESTS / "e2e/oidc_provider.mjs", OIDC_DIRECTORY],
+            provider = subprocess.Popen(["node", TESTS / "e2e/security/oidc_provider.mjs", OIDC_DIRECTORY],
                                         stdout=output, stderr=output)
         cls.addClassCleanup(provider.wait)
         cls.addClassCleanup(provider.kill)

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """No HTTP route shows a tenant the records of another. A new route fails until it is listed here.
 
-    tests/e2e/tenants_test.py build/dev/bin
+    tests/e2e/security/tenants_test.py build/dev/bin
 """
 
 import json

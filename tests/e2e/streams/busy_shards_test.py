@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """`logctl shards ls` at and beyond its limits in docs/limits.md.
 
-    tests/e2e/busy_shards_test.py build/dev/bin
+    tests/e2e/streams/busy_shards_test.py build/dev/bin
 """
 
 from node_case import NodeCase, main

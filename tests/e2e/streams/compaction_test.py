@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Compaction on a real node: what remains, every kind of reader, disk space, and backups.
 
-    tests/e2e/compaction_test.py build/dev/bin
+    tests/e2e/streams/compaction_test.py build/dev/bin
 """
 
 import contextlib

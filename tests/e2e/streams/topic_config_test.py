@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Kafka's topic settings on a real node: validation, storage, sources and effects.
 
-    tests/e2e/topic_config_test.py build/dev/bin
+    tests/e2e/streams/topic_config_test.py build/dev/bin
 """
 
 import subprocess

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Deletions that can be undone, through every front end of a real node.
 
-    tests/e2e/undo_test.py build/dev/bin
+    tests/e2e/streams/undo_test.py build/dev/bin
 """
 
 import subprocess

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Settings with a unit, from their text to the deletion of data, inside and outside the limit.
 
-    tests/e2e/units_test.py build/dev/bin
+    tests/e2e/streams/units_test.py build/dev/bin
 
 Sizes are tested to the byte. Times are compared with the clock only in the direction that a slow
 machine cannot falsify; kafka_session_tests has both directions in simulated time.

@@ -1,4 +1,4 @@
-#include "tests/e2e/append_history.h"
+#include "tests/e2e/support/append_history.h"
 
 #include <fmt/format.h>
 

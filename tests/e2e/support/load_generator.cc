@@ -1,4 +1,4 @@
-#include "tests/e2e/load_generator.h"
+#include "tests/e2e/support/load_generator.h"
 
 #include <chrono>
 #include <cstdint>
@@ -10,7 +10,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "storage/format/level.h"
-#include "tests/e2e/append_history.h"
+#include "tests/e2e/support/append_history.h"
 
 namespace lignum::cluster {
 

@@ -1,4 +1,4 @@
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/raw_peer.h"
 
 #include <netinet/in.h>
 #include <sys/poll.h>

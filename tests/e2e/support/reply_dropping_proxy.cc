@@ -1,4 +1,4 @@
-#include "tests/e2e/reply_dropping_proxy.h"
+#include "tests/e2e/support/reply_dropping_proxy.h"
 
 #include <netinet/in.h>
 #include <sys/eventfd.h>
@@ -15,7 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 

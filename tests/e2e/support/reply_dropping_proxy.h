@@ -15,7 +15,7 @@
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
-#include "tests/e2e/raw_peer.h"
+#include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 

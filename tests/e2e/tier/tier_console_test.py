@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """The web UI in Chromium, while a search waits for the store.
 
-    tests/e2e/tier_console_test.py build/dev/bin
+    tests/e2e/tier/tier_console_test.py build/dev/bin
 
 Exits with 77 if Chromium or SeaweedFS is not installed; see s3_test.py.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Requests with a time limit of their own, when they reach offloaded records.
 
-    tests/e2e/tier_readers_test.py build/dev/bin
+    tests/e2e/tier/tier_readers_test.py build/dev/bin
 """
 
 import json

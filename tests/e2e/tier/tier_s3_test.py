@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """An encrypted tier in SeaweedFS, behind a proxy that adds 30 ms and injects faults.
 
-    tests/e2e/tier_s3_test.py build/dev/bin
+    tests/e2e/tier/tier_s3_test.py build/dev/bin
 
 Exits with 77 if SeaweedFS is not installed; see s3_test.py.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """The local retention and the figures of a tier, through every front end of a real node.
 
-    tests/e2e/tier_settings_test.py build/dev/bin
+    tests/e2e/tier/tier_settings_test.py build/dev/bin
 """
 
 import json

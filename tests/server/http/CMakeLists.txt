@@ -17,34 +17,23 @@ if(NOT LIGNUM_SANITIZE)
     LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
 endif()
 
-# These scripts need only Python's standard library.
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET logd)
-  foreach(test admin certificate_expiry console console_features corruption counts isolation
-      logql_inputs logql_model many_streams memory metrics mixed_requests native_port outage page pipelines proxy
-      partial push quota recipes retained_memory search_limits security snippets)
-    add_test(NAME http_${test}
-      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
-  endforeach()
-  # Seven reactors come with four HTTP threads and internal clients, on any machine.
-  foreach(test mixed_requests push)
-    add_test(NAME http_${test}_several_threads
-      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(http_${test}_several_threads PROPERTIES
-      LABELS "http;e2e" TIMEOUT 300 ENVIRONMENT LOGD_REACTOR_THREADS=7)
-  endforeach()
-  set_tests_properties(http_console http_console_features http_many_streams http_page PROPERTIES
-    TIMEOUT 400 SKIP_RETURN_CODE 77)
-  foreach(checks order "parameters;index;tenants;tail" limits_of_counts limits_of_memory)
-    list(GET checks 0 name)
-    add_test(NAME http_loki_${name}
-      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/loki_api_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${checks})
-    set_tests_properties(http_loki_${name} PROPERTIES LABELS "http;e2e" TIMEOUT 300)
-  endforeach()
-  foreach(test differential reference)
-    add_test(NAME http_${test}
-      COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(http_${test} PROPERTIES LABELS "http;e2e;stress" TIMEOUT 600)
-  endforeach()
-endif()
+foreach(test admin certificate_expiry corruption counts isolation logql_inputs logql_model memory
+    metrics mixed_requests native_port outage pipelines proxy partial push quota recipes
+    retained_memory search_limits security snippets)
+  lignum_python_test(http_${test} FILE ${test}_test.py LABELS http)
+endforeach()
+# Seven reactors come with four HTTP threads and internal clients, on any machine.
+foreach(test mixed_requests push)
+  lignum_python_test(http_${test}_several_threads FILE ${test}_test.py LABELS http
+    ENVIRONMENT LOGD_REACTOR_THREADS=7)
+endforeach()
+foreach(test console console_features many_streams page)
+  lignum_python_test(http_${test} FILE ${test}_test.py LABELS http TIMEOUT 400)
+endforeach()
+lignum_python_test(http_loki_% FILE loki_api_test.py LABELS http
+  EACH order limits_of_counts limits_of_memory)
+lignum_python_test(http_loki_parameters FILE loki_api_test.py LABELS http
+  SELECT parameters index tenants tail)
+foreach(test differential reference)
+  lignum_python_test(http_${test} FILE ${test}_test.py LABELS http stress TIMEOUT 600)
+endforeach()

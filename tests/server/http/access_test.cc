@@ -123,7 +123,7 @@ TEST_F(HttpAccessTest, NoRouteExposesOrChangesUnauthorizedStreams) {
   for (const Route& route : routes()) {
     // This route requires a WebSocket upgrade.
     if (route.path.ends_with("/tail")) continue;
-    // These need a provider; see tests/e2e/sso_test.py.
+    // These need a provider; see tests/e2e/security/sso_test.py.
     if (route.path.starts_with("/v1/sso/")) continue;
     const std::string address = address_of(route, "app");
     SCOPED_TRACE(fmt::format("{} {}", route.method, address));

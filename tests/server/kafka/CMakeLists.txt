@@ -12,11 +12,5 @@ lignum_test(kafka_node_tests
   SOURCES node_test.cc record_test.cc
   LIBRARIES lignum_app lignum_kafka lignum_client lignum_formats fmt::fmt LABELS server threads)
 
-find_program(PYTHON3 python3)
-if(PYTHON3 AND TARGET logd AND TARGET logctl)
-  foreach(test consumer_list copy_topic)
-    add_test(NAME ${test} COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/${test}_test.py
-      ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-    set_tests_properties(${test} PROPERTIES LABELS "server;e2e" TIMEOUT 120)
-  endforeach()
-endif()
+lignum_python_test(consumer_list LABELS server TIMEOUT 120)
+lignum_python_test(copy_topic LABELS server TIMEOUT 120)

@@ -1,4 +1,4 @@
-// Which addresses a node may connect to. tests/e2e/alerts_test.py tries real URLs.
+// Which addresses a node may connect to. tests/e2e/alerts/alerts_test.py tries real URLs.
 
 #include <gtest/gtest.h>
 

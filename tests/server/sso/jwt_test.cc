@@ -1,5 +1,5 @@
-// Tests the checks of ID tokens that a well-behaved provider cannot trigger. tests/e2e/sso_test.py
-// tests signatures.
+// Tests the checks of ID tokens that a well-behaved provider cannot trigger.
+// tests/e2e/security/sso_test.py tests signatures.
 
 #include "server/sso/jwt.h"
 

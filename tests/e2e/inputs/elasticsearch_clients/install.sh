@@ -3,7 +3,7 @@
 # build/elasticsearch for ../elasticsearch_test.py. Needs Node.js 20, npm, a JDK 17 and Maven.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-target=$here/../../../build/elasticsearch
+target=$here/../../../../build/elasticsearch
 
 npm install --silent --prefix "$target" --ignore-scripts --no-audit @elastic/elasticsearch@9.4.3 \
   winston@3.19.0 winston-elasticsearch@0.19.0 pino@10.4.0 pino-elasticsearch@9.0.0

@@ -1,0 +1,66 @@
+# Registers the Python tests with ctest.
+
+# Debian installs pytest for its own interpreter, which may not be the first in PATH.
+find_program(SYSTEM_PYTHON3 python3 HINTS /usr/bin)
+
+# lignum_python_test(NAME [FILE file] [SELECT test...] [EACH test...] [ARGS argument...]
+#                    [LABELS label...] [TIMEOUT seconds] [ENVIRONMENT variable=value...])
+#
+# Runs a file with pytest, by default NAME_test.py, with the label e2e and a timeout of 300 s.
+# SELECT runs only some of its tests: `Rules` stands for the class TestRules, and `order` for the
+# function test_order. EACH registers each of them separately, and replaces the % in NAME with it:
+# `alerts_% EACH Rules Quotas` gives alerts_Rules and alerts_Quotas, from alerts_test.py.
+function(lignum_python_test name)
+  cmake_parse_arguments(ARG "" "FILE;TIMEOUT" "SELECT;EACH;ARGS;LABELS;ENVIRONMENT" ${ARGN})
+  if(NOT SYSTEM_PYTHON3)
+    return()
+  endif()
+  if(NOT ARG_FILE)
+    string(REGEX REPLACE "[._]%$" "" ARG_FILE ${name})
+    string(APPEND ARG_FILE _test.py)
+  endif()
+  if(NOT ARG_TIMEOUT)
+    set(ARG_TIMEOUT 300)
+  endif()
+  if(ARG_EACH)
+    foreach(test IN LISTS ARG_EACH)
+      string(REPLACE % ${test} each ${name})
+      lignum_python_test(${each} FILE ${ARG_FILE} SELECT ${test} ARGS ${ARG_ARGS}
+        LABELS ${ARG_LABELS} TIMEOUT ${ARG_TIMEOUT} ENVIRONMENT ${ARG_ENVIRONMENT})
+    endforeach()
+    return()
+  endif()
+
+  set(file ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_FILE})
+  set(tests ${file})
+  if(ARG_SELECT)
+    list(TRANSFORM ARG_SELECT REPLACE "^(.+)$" "test_\\1" REGEX "^[a-z]" OUTPUT_VARIABLE tests)
+    list(TRANSFORM tests PREPEND Test REGEX "^[A-Z]")
+    list(TRANSFORM tests PREPEND ${file}::)
+  endif()
+  set(command -m pytest --programs=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${tests} ${ARG_ARGS})
+
+  # BEGIN of the support for files that do not use pytest yet.
+  file(STRINGS ${file} uses_pytest REGEX "^(def test_|class Test)")
+  file(STRINGS ${file} changes_path REGEX "^sys.path")
+  if(changes_path OR NOT uses_pytest)
+    set(command ${file} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${ARG_SELECT} ${ARG_ARGS})
+    if(name STREQUAL systemd_units)
+      set(command ${file})
+    elseif(name STREQUAL upgrade)
+      list(APPEND command ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --new-logd logd_next)
+    endif()
+    set(path . tests/e2e tests/e2e/alerts tests/e2e/backup tests/e2e/security tests/server/http)
+    list(JOIN path ":${PROJECT_SOURCE_DIR}/" path)
+    list(APPEND ARG_ENVIRONMENT PYTHONPATH=${path})
+  endif()
+  # END of that support.
+
+  # The environment is part of the command, because `./dev stress` runs the commands itself. Other
+  # plugins of pytest that happen to be installed would only slow down its start.
+  add_test(NAME ${name} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+    COMMAND env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 ${ARG_ENVIRONMENT} ${SYSTEM_PYTHON3} -B ${command})
+  list(APPEND ARG_LABELS e2e)
+  set_tests_properties(${name} PROPERTIES
+    LABELS "${ARG_LABELS}" TIMEOUT ${ARG_TIMEOUT} SKIP_RETURN_CODE 77)
+endfunction()
