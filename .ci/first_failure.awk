@@ -23,6 +23,13 @@ in_explanation {
   next
 }
 
+# pytest prints the frames from the test inwards, and then the error after an "E".
+/^[^ ]+\.py:[0-9]+: in / && place == "" { place = $1 }
+/^E   / {
+  text = substr($0, 5)
+  exit
+}
+
 # Of a Python traceback, it keeps the line numbers in the outermost file that is ours.
 /^Traceback / { in_traceback = 1; next }
 in_traceback && /^  File "/ && !/\/lib\/python/ {

@@ -22,7 +22,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path += [str(TESTS / "server/http"), str(TESTS / "server/kafka")]
 
-from admin import Admin, batch_of  # noqa: E402
+from tests.harness.kafka import Admin, batch_of  # noqa: E402
 from node import Node  # noqa: E402
 
 STREAM, SHARDS = "prices", 4

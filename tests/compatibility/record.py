@@ -38,7 +38,7 @@ from cluster import (FOLLOWED_FILE, GOLDEN, HERE, Cluster, architecture_of, json
 
 sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "server/kafka")]
 
-from admin import Admin  # noqa: E402
+from tests.harness.kafka import Admin  # noqa: E402
 from sso_test import SigningKey, base64url  # noqa: E402
 
 SETTINGS = """\

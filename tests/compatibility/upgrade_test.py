@@ -35,7 +35,7 @@ from inventory import Inventory, assert_same
 
 sys.path.append(str(HERE.parent / "server/kafka/clients"))
 
-import raw  # noqa: E402
+from tests.harness import kafka_wire  # noqa: E402
 
 LOGIN = ["--login-file", "login"]
 NEEDS_VERSION = r"install Lignum \S.* or later"
@@ -140,7 +140,7 @@ class Load:
         wait_until(lambda: self.counts()[1] >= self.sent, "the reader has all records")
 
 
-class Kafka(raw.Connection):
+class Kafka(kafka_wire.Connection):
     """A connection of the user "ada" to the first node. Topic names must be shorter than 127 bytes."""
 
     def __init__(self, cluster):
@@ -148,19 +148,19 @@ class Kafka(raw.Connection):
         with cluster.tls.wrap_socket(socket.create_connection((host, port), 60), server_hostname=host) as opened:
             self.file = cluster.enter_context(opened.makefile("rwb"))
         login = f"\0ada\0{cluster.key()}".encode()
-        self.ask(17, 1, raw.text("PLAIN"))
-        assert self.ask(36, 0, raw.pack("i", len(login)) + login).take("h") == (0,)
+        self.ask(17, 1, kafka_wire.text("PLAIN"))
+        assert self.ask(36, 0, kafka_wire.pack("i", len(login)) + login).take("h") == (0,)
 
     def create_topic(self, name):
         """Returns the ID of the new topic."""
         reply = self.ask(19, 7, bytes([0, 2, len(name) + 1]) + name.encode()
-                         + raw.pack("ihbbbibb", 1, -1, 1, 1, 0, 60_000, 0, 0))
+                         + kafka_wire.pack("ihbbbibb", 1, -1, 1, 1, 0, 60_000, 0, 0))
         topic_id, error = reply.take(f"{7 + len(name)}x16sh")
         assert error == 0, f"CreateTopics: error {error}"
         return topic_id
 
     def delete_topic(self, topic_id):
-        self.ask(20, 6, bytes([0, 2, 0]) + topic_id + raw.pack("bib", 0, 60_000, 0))
+        self.ask(20, 6, bytes([0, 2, 0]) + topic_id + kafka_wire.pack("bib", 0, 60_000, 0))
 
 
 def positions(records):

@@ -10,7 +10,7 @@ import subprocess
 
 from alerts_test import AlertsCase
 from node_case import main
-from admin import DELETE, Admin
+from tests.harness.kafka import DELETE, Admin
 
 DAY_MS = 86_400_000
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S python3 -B
 """Backups in a real S3 server, SeaweedFS, behind a proxy that cuts connections.
 
-    python3 -m pip install --target build/seaweedfs -r tests/e2e/backup/s3_requirements.txt
+    python3 -m pip install --target build/seaweedfs -r tests/harness/s3_requirements.txt
     tests/e2e/backup/s3_test.py build/dev/bin
 
 Exits with 77 if SeaweedFS is not installed.

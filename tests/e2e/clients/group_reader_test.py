@@ -28,8 +28,8 @@ import urllib.request
 from node_case import NodeCase, main
 
 # node_case has extended the module path.
-from admin import Admin
-from clients.raw import one_partition, pack, text
+from tests.harness.kafka import Admin
+from tests.harness.kafka_wire import one_partition, pack, text
 
 EXIT_USAGE, EXIT_PERMISSION, EXIT_CONFLICT, EXIT_INTERRUPTED = 2, 4, 6, 130
 

@@ -18,7 +18,7 @@ import time
 import unittest
 
 from input_case import InputCase, line, main, needs_rsyslog, needs_syslog_ng, syslog_port
-from admin import Admin
+from tests.harness.kafka import Admin
 from http_case import code_blocks, programs, wait_until
 from node import Node, freeze
 

@@ -32,8 +32,8 @@ import audit_test
 import secrets_test
 from audit_coverage_test import ISSUER, ROOT, http_routes, kafka_apis, native_requests
 from secrets_test import decode, varint, wait_for
-from admin import SET, array, batch_of, pairs
-from clients.raw import pack, text
+from tests.harness.kafka import SET, array, batch_of, pairs
+from tests.harness.kafka_wire import pack, text
 from http_case import loki_json, otlp_json
 
 # Far above the 100 ms at which a node warns, because the preset `dev` does not optimize the front ends,

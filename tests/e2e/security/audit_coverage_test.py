@@ -17,8 +17,8 @@ import unittest
 import audit_test
 import secrets_test
 from secrets_test import USERS, decode, wait_for
-from admin import SET, array, each
-from clients.raw import one_partition, pack, text
+from tests.harness.kafka import SET, array, each
+from tests.harness.kafka_wire import one_partition, pack, text
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "tests/server/http"))

@@ -26,8 +26,8 @@ import unittest
 
 import secrets_test
 from secrets_test import CONSUMERS, TRIM, Native, decode, encode, wait_for
-from admin import SET, array, batch_of, sized, varint
-from clients.raw import crc32c, pack, text
+from tests.harness.kafka import SET, array, batch_of, sized, varint
+from tests.harness.kafka_wire import crc32c, pack, text
 from node import freeze
 
 # Field numbers in client.proto, and error codes.

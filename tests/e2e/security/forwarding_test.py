@@ -15,8 +15,8 @@ import unittest
 import secrets_test
 from secrets_test import crc32c, decode, encode, wait_for
 # secrets_test has added this module's directory to the path.
-from admin import array
-from clients.raw import pack, text
+from tests.harness.kafka import array
+from tests.harness.kafka_wire import pack, text
 from hostile_clients import batch
 
 # Field numbers in client.proto.

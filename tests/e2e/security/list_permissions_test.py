@@ -13,7 +13,7 @@ import urllib.error
 import urllib.parse
 
 from node_case import NodeCase, main
-from admin import Admin
+from tests.harness.kafka import Admin
 
 # Some names are prefixes of others, and consumer groups share names with streams.
 STREAMS = {"shop", "shop-eu", "shopping", "bank", "__heartbeat"}

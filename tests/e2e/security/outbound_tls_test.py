@@ -67,7 +67,7 @@ class Receivers(TlsCase):
 class Providers(TlsCase):
     def add_provider(self, name, certificate):
         provider = self.enterContext(subprocess.Popen(
-            ["node", TESTS / "e2e/security/oidc_provider.mjs", OIDC_DIRECTORY, REDIRECT_URI, certificate],
+            ["node", TESTS / "harness/oidc_provider.mjs", OIDC_DIRECTORY, REDIRECT_URI, certificate],
             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
         self.addCleanup(provider.kill)
         issuer = next(line for line in provider.stdout if re.match("issuer https:", line)).split()[1]

@@ -23,8 +23,8 @@ import unittest
 
 sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / name) for name in ("server/kafka", "server/http")]
 
-from admin import Admin, array  # noqa: E402
-from clients.raw import crc32c, one_partition, pack, text  # noqa: E402
+from tests.harness.kafka import Admin, array  # noqa: E402
+from tests.harness.kafka_wire import crc32c, one_partition, pack, text  # noqa: E402
 from node import freeze  # noqa: E402
 
 # Field numbers in client.proto.

@@ -27,7 +27,7 @@ import urllib.request
 import node_case
 from node_case import TESTS, NodeCase
 
-from admin import Admin, batch_of  # noqa: E402
+from tests.harness.kafka import Admin, batch_of  # noqa: E402
 
 OIDC_DIRECTORY = TESTS.parent / "build/oidc"
 REDIRECT_URI = "https://logs.example.com/"
@@ -418,7 +418,7 @@ class People(SsoCase):
         super().setUpClass()
         log = cls.directory / "provider.log"
         with log.open("wb") as output:
-            provider = subprocess.Popen(["node", TESTS / "e2e/security/oidc_provider.mjs", OIDC_DIRECTORY],
+            provider = subprocess.Popen(["node", TESTS / "harness/oidc_provider.mjs", OIDC_DIRECTORY],
                                         stdout=output, stderr=output)
         cls.addClassCleanup(provider.wait)
         cls.addClassCleanup(provider.kill)

@@ -14,8 +14,8 @@ import urllib.error
 import urllib.request
 
 from node_case import NodeCase, main
-from admin import SET, Admin, batch_of
-from clients.raw import one_partition, pack
+from tests.harness.kafka import SET, Admin, batch_of
+from tests.harness.kafka_wire import one_partition, pack
 
 OK = (0, "")
 # Compaction waits until a test calls compact().

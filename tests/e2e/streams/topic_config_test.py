@@ -8,7 +8,7 @@ import subprocess
 import urllib.error
 
 from node_case import NodeCase, main
-from admin import APPEND, DEFAULT_SOURCE, DELETE, SET, SUBTRACT, TOPIC_SOURCE, Admin, batch_of
+from tests.harness.kafka import APPEND, DEFAULT_SOURCE, DELETE, SET, SUBTRACT, TOPIC_SOURCE, Admin, batch_of
 
 OK = (0, "")
 MESSAGE_TOO_LARGE, INVALID_TOPIC, INVALID_TIMESTAMP, INVALID_CONFIG = 10, 17, 32, 40

@@ -8,7 +8,7 @@ import subprocess
 import time
 
 from node_case import NodeCase, main
-from admin import SET, Admin
+from tests.harness.kafka import SET, Admin
 
 LINES = "".join(f"line {number}\n" for number in range(100))
 

@@ -14,7 +14,7 @@ import urllib.error
 import urllib.request
 
 from node_case import NodeCase, main
-from admin import SET, Admin, batch_of
+from tests.harness.kafka import SET, Admin, batch_of
 
 
 def seconds_of(text):

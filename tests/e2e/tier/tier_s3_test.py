@@ -14,7 +14,7 @@ import urllib.error
 import urllib.parse
 
 from node_case import NodeCase, main
-from admin import Admin
+from tests.harness.kafka import Admin
 from s3_proxy import proxied_store
 
 UNAVAILABLE = 5

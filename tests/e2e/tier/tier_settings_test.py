@@ -8,7 +8,7 @@ import json
 import subprocess
 
 from node_case import NodeCase, main
-from admin import DEFAULT_SOURCE, DELETE, SET, Admin
+from tests.harness.kafka import DEFAULT_SOURCE, DELETE, SET, Admin
 
 HOUR = 3_600_000
 OK = (0, "")

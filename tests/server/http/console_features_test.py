@@ -270,7 +270,7 @@ class SingleSignOn(PageCase):
     def setUpClass(cls):
         super().setUpClass()
         provider = cls.enterClassContext(subprocess.Popen(
-            ["node", ROOT / "tests/e2e/security/oidc_provider.mjs", OIDC_DIRECTORY, cls.page.address + "/"],
+            ["node", ROOT / "tests/harness/oidc_provider.mjs", OIDC_DIRECTORY, cls.page.address + "/"],
             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
         cls.addClassCleanup(provider.kill)
         issuer = next(line for line in provider.stdout if line.startswith("issuer ")).split()[1]

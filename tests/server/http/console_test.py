@@ -15,8 +15,8 @@ from page import PageCase, main_with_browser
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
 
-from admin import Admin, array  # noqa: E402
-from clients.raw import one_partition, pack, text as string  # noqa: E402
+from tests.harness.kafka import Admin, array  # noqa: E402
+from tests.harness.kafka_wire import one_partition, pack, text as string  # noqa: E402
 
 ONLY_ADMINS = "Only administrators may do this"
 FIRST_CELLS = "#console tbody td:first-child"

@@ -15,7 +15,7 @@ import sys
 from http_case import HttpCase, field, main
 
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
-from clients.raw import crc32c  # noqa: E402
+from tests.harness.kafka_wire import crc32c  # noqa: E402
 
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False

@@ -11,7 +11,7 @@ import sys
 from http_case import JSON, LOKI_PUSH, HttpCase, loki_json, main, wait_until
 
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
-from admin import Admin, array, pack, text  # noqa: E402
+from tests.harness.kafka import Admin, array, pack, text  # noqa: E402
 
 COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, OFFSETS_FULL, GROUP_FULL = 15, 16, 28, 81
 

@@ -22,7 +22,7 @@ from http_case import HttpCase, field, fields_of, main, programs, wait_until
 from node import Node
 
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "kafka"))
-from clients.raw import crc32c  # noqa: E402
+from tests.harness.kafka_wire import crc32c  # noqa: E402
 
 # RE2's DFA gives up on it. It never matches hexadecimal digits.
 PATTERN = "[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]"

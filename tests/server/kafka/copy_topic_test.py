@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "http"))
-from admin import Admin, batch_of
+from tests.harness.kafka import Admin, batch_of
 from http_case import LOKI_PUSH, JSON, HttpCase, code_blocks, loki_json, main, programs
 from node import Node
 

@@ -4,7 +4,7 @@ import collections
 import concurrent.futures
 import time
 
-import raw
+from tests.harness import kafka_wire
 from harness import CLIENTS, SHARDS, Cluster, share_all, value_of, wait_for
 
 RECORDS_PER_CODEC = 40
@@ -22,7 +22,7 @@ def write(cluster, client, topic, keys_and_codecs, **options):
 def stored_codecs(cluster, topic):
     counts = collections.Counter()
     for shard in range(SHARDS):
-        leader = raw.Connection(cluster.leader_port(topic, shard))
+        leader = kafka_wire.Connection(cluster.leader_port(topic, shard))
         for codec, records, _, _ in leader.stored_batches(topic, shard):
             counts[codec] += records
     return counts
@@ -30,7 +30,7 @@ def stored_codecs(cluster, topic):
 
 def check_writing(cluster, client):
     """The topic is created by the first record. Returns the keys."""
-    codecs = ["none", "gzip"] if client == "kafkajs" else raw.CODECS
+    codecs = ["none", "gzip"] if client == "kafkajs" else kafka_wire.CODECS
     acks = write(cluster, client, client,
                  [(f"{codec}{i}", codec) for codec in codecs for i in range(RECORDS_PER_CODEC)])
     stored = {record["key"]: record for record in cluster.json("tail", client, "-n", "1000")}

@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 
-import raw
+from tests.harness import kafka_wire
 from harness import MAIN_CLIENTS, SHARDS, Cluster, share_all, wait_for
 
 # The defaults of all three clients, in seconds.
@@ -105,7 +105,7 @@ def coordinator_of(ports, group):
     """None if no node knows it."""
     for port in ports:
         with contextlib.suppress(OSError):
-            if found := raw.Connection(port, 0.5).coordinator_port(group):
+            if found := kafka_wire.Connection(port, 0.5).coordinator_port(group):
                 return found
     return None
 
@@ -129,7 +129,7 @@ class WatchedGroup:
     def ask_every_node(self):
         for port in self.cluster.ports:
             with contextlib.suppress(OSError):
-                if offsets := raw.Connection(port, 0.2).committed(self.name, "t", SHARDS):
+                if offsets := kafka_wire.Connection(port, 0.2).committed(self.name, "t", SHARDS):
                     if any(new < old for new, old in zip(offsets, self.offsets)):
                         self.went_back.append((port, self.offsets, offsets))
                     self.offsets = offsets
@@ -233,7 +233,7 @@ def forgotten(rig):
 
     write_ten_each()
     for _ in range(2):
-        others = raw.Connection(cluster.ports[0])
+        others = kafka_wire.Connection(cluster.ports[0])
         for _ in range(21):
             others.append_as_new_producers("t", 500)
         print("10,500 other producers have appended")

@@ -7,7 +7,7 @@ import socket
 import ssl
 import time
 
-from clients.raw import Connection, crc32c, one_partition, pack, text
+from tests.harness.kafka_wire import Connection, crc32c, one_partition, pack, text
 
 SET, DELETE, APPEND, SUBTRACT = range(4)
 TOPIC_SOURCE, DEFAULT_SOURCE = 1, 5
@@ -46,7 +46,8 @@ def batch_of(value=b"v", keys=(b"k",), ages_ms=None, headers=()):
     records = b""
     for index, (key, age) in enumerate(zip(keys, ages_ms)):
         record = (b"\0" + varint(-age) + varint(index) + sized(key) + sized(value)
-                  + varint(len(headers)) + b"".join(sized(name) + sized(data) for name, data in headers))
+                  + varint(len(headers)) + b"".join(sized(name) + sized(data) for name,
+                                                    data in headers))
         records += varint(len(record)) + record
     checked = pack("hiqqqhii", 0, len(keys) - 1, now, now - min(ages_ms), -1, -1, -1,
                    len(keys)) + records
@@ -158,7 +159,7 @@ class Admin(Connection):
         reply.take("i")
         sizes = {}
         for _ in each(reply):
-            error, _path = reply.take("h")[0], reply.text()
+            error, _ = reply.take("h")[0], reply.text()
             assert error == 0, f"DescribeLogDirs: error {error}"
             for _ in each(reply):
                 topic = reply.text()
@@ -189,7 +190,7 @@ class Admin(Connection):
         return reply.take("ih")[1]
 
     def fetch(self, topic, partition):
-        """(timestamp, key, value, headers) of the records in the first MiB, which is not compressed."""
+        """(timestamp, key, value, headers) of the uncompressed records in the first MiB."""
         reply = self.ask(1, 4, pack("iiiib", -1, 0, 0, 1 << 20, 0) + one_partition(topic, partition)
                          + pack("qi", 0, 1 << 20))
         reply.take("i")
@@ -202,7 +203,8 @@ class Admin(Connection):
             for _ in range(batch[-1]):
                 _length, _attributes, delta, _offset = [take_varint(reply) for _ in range(4)]
                 key, value = take_sized(reply), take_sized(reply)
-                headers = [(take_sized(reply), take_sized(reply)) for _ in range(take_varint(reply))]
+                headers = [(take_sized(reply), take_sized(reply))
+                           for _ in range(take_varint(reply))]
                 records.append((batch[7] + delta, key, value, headers))
         return records
 
@@ -223,3 +225,11 @@ class Admin(Connection):
             assert error == 0, f"ListOffsets of {topic}: error {error}"
             found.append(offset)
         return tuple(found)
+
+
+def connect(node, user=None, **options):
+    """Returns an Admin that is closed with the cluster. With a User, it logs in over TLS."""
+    login = (user.name, user.key, node.ca_file()) if user else ()
+    admin = Admin(node.endpoint, *login, host=node.host, **options)
+    node.cluster.callback(admin.file.close)
+    return admin

@@ -1,4 +1,4 @@
-// Runs npm's oidc-provider for sso_test.py, and prints its issuer URL.
+// Runs npm's oidc-provider for sso.py, and prints its issuer URL.
 //   node oidc_provider.mjs DIRECTORY-WITH-NODE_MODULES [REDIRECT-URI [FILE-WITH-CERTIFICATE-AND-KEY]]
 // GET /control/rotate replaces the signing key, /control/fail and /control/hang begin an outage,
 // and /control/recover ends it. Each returns how often the keys were fetched.

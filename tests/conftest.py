@@ -1,0 +1,69 @@
+"""The fixtures and options of all Python tests. They are a thin layer over tests/harness."""
+
+import contextlib
+import pathlib
+
+import pytest
+
+from tests.harness import ROOT, SKIPPED, Cluster, missing
+
+# Failed assertions show their operands in the helper modules beside the tests, too.
+pytest.register_assert_rewrite("tests.bench", "tests.compatibility", "tests.deploy", "tests.e2e",
+                               "tests.server")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--programs", type=pathlib.Path, default=ROOT / "build/dev/bin",
+                     help="the directory of logd and logctl (default: build/dev/bin)")
+
+
+@pytest.fixture(scope="session")
+def programs(pytestconfig):
+    """The directory of logd and logctl."""
+    return pytestconfig.getoption("programs").resolve()
+
+
+def new_cluster(programs):
+    with Cluster(programs) as cluster:
+        yield cluster
+        # A single node stops at once, so every such test also checks that shutdown does not hang.
+        if len(cluster.nodes) == 1:
+            cluster.nodes[0].stop()
+
+
+# A Cluster without nodes, for one test, for the tests of a class, or for those of a file.
+cluster = pytest.fixture(new_cluster, name="cluster")
+class_cluster = pytest.fixture(new_cluster, name="class_cluster", scope="class")
+module_cluster = pytest.fixture(new_cluster, name="module_cluster", scope="module")
+
+
+@pytest.fixture
+def node(cluster):
+    """A new node with the default flags. A file or a class overrides this to share one."""
+    return cluster.start_node()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    for marker in item.iter_markers("needs"):
+        if reason := missing(*marker.args):
+            pytest.skip(reason)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    """Adds the logs of all processes to the report of a failure."""
+    report = (yield).get_result()
+    if report.failed:
+        for each in Cluster.active:
+            # The test may have unmounted or deleted the directory.
+            with contextlib.suppress(OSError):
+                report.sections += each.log_tails()
+
+
+def pytest_sessionfinish(session):
+    """Tells ctest if every test was skipped. pytest itself fails if none was selected."""
+    results = session.config.pluginmanager.get_plugin("terminalreporter").stats
+    nothing_failed = session.exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
+    if nothing_failed and "skipped" in results and "passed" not in results:
+        session.exitstatus = SKIPPED
