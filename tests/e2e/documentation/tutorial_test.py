@@ -1,18 +1,19 @@
-#!/usr/bin/env -S python3 -B
-"""Runs the commands of docs/tutorial.md in one shell, as printed, and checks the output that it shows.
+"""Runs the commands of docs/tutorial.md in one shell, as printed, and checks their output.
 
-    tests/e2e/documentation/tutorial_test.py build/dev/bin
+systemd, apt, the journal and nginx are real, as are the packages' units and scripts. The
+substitutes are:
 
-systemd, apt, the journal and nginx are real, as are the packages' units and scripts. The substitutes are:
-
-* The hosts are containers in a private network. ssh and scp enter them directly, and sudo does nothing.
+* The hosts are containers in a private network. ssh and scp enter them directly, and sudo does
+  nothing.
 * Instead of `./dev dist`, the test builds packages whose programs are links to those of this build.
 * s3.example.com is SeaweedFS, whose key is filled in. hooks.slack.com only records its messages.
 
-In output, "..." matches anything. Timestamps, white space and the value at which the alert fires may
-differ. A reader is slower than a script, so a command that only reads is repeated until its output matches.
+In output, "..." matches anything. Timestamps, white space and the value at which the alert fires
+may differ. A reader is slower than a script, so a command that only reads is repeated until its
+output matches.
 
-Skipped without root, namespaces, SeaweedFS (see s3_test.py), or a Debian system with systemd and nginx.
+Skipped without root, namespaces, SeaweedFS (see tests/harness/s3.py), or a Debian system with
+systemd and nginx.
 """
 
 import contextlib
@@ -20,29 +21,27 @@ import json
 import os
 import pathlib
 import re
-import shutil
-import ssl
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
-import node_case  # noqa: F401 (It adds http_case to the module path.)
-from http_case import code_blocks, programs, wait_until
-from s3_proxy import FaultProxy, Handler
-from s3_test import KEY, ROOT, SECRET, start_seaweed
+import pytest
 
-SKIPPED = 77
+from tests.harness import ROOT, Cluster, code_blocks, output_of, run, wait_until
+from tests.harness.certificates import make_certificate, server_tls
+from tests.harness.s3 import KEY, SEAWEED, SECRET, FaultProxy, Handler, start_seaweed
+
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
-HOSTS = {name: f"10.0.0.{n}" for n, name in enumerate(["node1", "node2", "node3", "web1", "workstation"], 1)}
+HOSTS = {name: f"10.0.0.{n}" for n,
+         name in enumerate(["node1", "node2", "node3", "web1", "workstation"], 1)}
 # Nodes send no alerts to private or reserved addresses. No packet leaves the test's network.
 INTERNET = "100.128.0.1"
-SEAWEED = ROOT / "build/seaweedfs/bin/weed"
 UNSHARE = ["unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc"]
 READS = re.compile(r"logctl (cluster status|count|read|tail)\b")
 PROFILE = r"""
-ssh() { local pid=pid_${1#root@}; nsenter --all --target "${!pid}" env -i PATH="$PATH" bash -c "$2"; }
+ssh() { local pid=pid_${1#root@}
+        nsenter --all --target "${!pid}" env -i PATH="$PATH" bash -c "$2"; }
 scp() { local target=${!#}; local pid=pid_${target#root@}; pid=${pid%:*}
         cp "${@:1:$#-1}" "/proc/${!pid}/root${target#*:}"; }
 sudo() { "$@"; }
@@ -55,8 +54,8 @@ trap 'failed=1' ERR
 """
 
 
-def run(script):
-    subprocess.run(["bash", "-ec", script], check=True, stdout=subprocess.DEVNULL)
+def bash(script):
+    output_of(run("bash", "-ec", script))
 
 
 def write(path, text):
@@ -67,17 +66,19 @@ def write(path, text):
 
 def build_packages():
     deploy, output = ROOT / "server/deploy", "common/root/build/dist-packages"
-    run(f"""mkdir -p {output} archive/bin; ln -s /programs/{{logd,logctl}} archive/bin
-            tar -czf {output}/lignum-1-linux-amd64.tar.gz archive""")
+    bash(f"""mkdir -p {output} archive/bin; ln -s /programs/{{logd,logctl}} archive/bin
+             tar -czf {output}/lignum-1-linux-amd64.tar.gz archive""")
     for name, unit, settings, directory in [("lignum", "logd", "logd", "usr/bin"),
-                                            ("lignum-agent", "lignum-agent", "agent", "usr/lib/lignum-agent")]:
-        run(f"""install -D -t {name}/DEBIAN '{deploy}'/debian/{name}/*
-                sed -i 's/@VERSION@/1/; s/@ARCH@/all/; s/@KIB@/1/; /^Depends:/d' {name}/DEBIAN/control
-                install -D -m 644 -t {name}/usr/lib/systemd/system '{deploy}/systemd/{unit}.service'
-                install -D -m 644 -t {name}/etc/{name} '{deploy}/systemd/{settings}.toml'
-                echo /etc/{name}/{settings}.toml > {name}/DEBIAN/conffiles
-                mkdir -p {name}/{directory}; cp -a archive/bin/* {name}/{directory}
-                dpkg-deb -Znone --build {name} {output}/{name}_1_amd64.deb""")
+                                            ("lignum-agent", "lignum-agent", "agent",
+                                             "usr/lib/lignum-agent")]:
+        bash(f"""
+            install -D -t {name}/DEBIAN '{deploy}'/debian/{name}/*
+            sed -i 's/@VERSION@/1/; s/@ARCH@/all/; s/@KIB@/1/; /^Depends:/d' {name}/DEBIAN/control
+            install -D -m 644 -t {name}/usr/lib/systemd/system '{deploy}/systemd/{unit}.service'
+            install -D -m 644 -t {name}/etc/{name} '{deploy}/systemd/{settings}.toml'
+            echo /etc/{name}/{settings}.toml > {name}/DEBIAN/conffiles
+            mkdir -p {name}/{directory}; cp -a archive/bin/* {name}/{directory}
+            dpkg-deb -Znone --build {name} {output}/{name}_1_amd64.deb""")
     write("common/var/lib/dpkg/status", "")
 
 
@@ -85,7 +86,7 @@ class SlackAndS3(Handler):
     # As Slack displays them, without markup.
     messages = []
 
-    def do_POST(self):  # noqa: N802
+    def do_POST(self):
         if self.headers["Host"] != "hooks.slack.com":
             return self.forward()
         text = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["text"]
@@ -94,34 +95,35 @@ class SlackAndS3(Handler):
         return self.reply(200, {"Content-Length": 2}, b"ok")
 
 
-def start_internet():
-    certificate = "common/etc/ssl/certs/ca-certificates.crt"
-    names = HOSTS | {"localhost": "127.0.0.1", "s3.example.com": INTERNET, "hooks.slack.com": INTERNET}
+def start_internet(cluster):
+    certificate = pathlib.Path("common/etc/ssl/certs/ca-certificates.crt")
+    names = HOSTS | {"localhost": "127.0.0.1", "s3.example.com": INTERNET,
+                     "hooks.slack.com": INTERNET}
     write("common/etc/hosts", "".join(f"{address} {name}\n" for name, address in names.items()))
-    run(f"""ip link set lo up; ip link add name lan up type bridge
+    bash(f"""ip link set lo up; ip link add name lan up type bridge
             ip link set lan address 02:00:00:00:00:01
             ip address add 10.0.0.254/24 dev lan; ip address add {INTERNET} dev lan
-            mkdir -p s3 common/etc/ssl/certs
-            openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout key \
-              -addext subjectAltName=DNS:s3.example.com,DNS:hooks.slack.com -out {certificate}""")
-    _, port = start_seaweed(SEAWEED, pathlib.Path("s3").resolve())
-    server = FaultProxy(port, ("", 443), SlackAndS3)
+            mkdir -p common/etc/ssl/certs""")
+    make_certificate(certificate, "DNS:s3.example.com,DNS:hooks.slack.com", key="key")
+    server = FaultProxy(start_seaweed(cluster), ("", 443), SlackAndS3)
     server.latency = 0
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(certificate, "key")
-    server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    server.socket = server_tls(certificate, "key").wrap_socket(server.socket, server_side=True,
+                                                               do_handshake_on_connect=False)
+    cluster.serve(server)
 
 
-def boot(name, cgroup):
+def boot(programs, name, cgroup):
     """Returns the PID of the host's systemd."""
     (cgroup / name).mkdir()
-    host = subprocess.Popen(["sh", "-c", 'echo 0 > "$0" && exec "$@"', cgroup / name / "cgroup.procs",
-                             *UNSHARE, "--uts", "--ipc", "--cgroup", ROOT / "tests/e2e/documentation/tutorial_host.sh",
-                             name, os.getcwd(), programs()])
-    pid = int(wait_until(pathlib.Path(f"/proc/{host.pid}/task/{host.pid}/children").read_text, name))
-    wait_until(lambda: host.poll() is not None or (cgroup / name / "system.slice").exists(), f"systemd on {name}")
-    run(f"""ip link add name {name} up master lan type veth peer name eth0 netns {pid}
+    host = subprocess.Popen(["sh", "-c", 'echo 0 > "$0" && exec "$@"',
+                             cgroup / name / "cgroup.procs", *UNSHARE, "--uts", "--ipc",
+                             "--cgroup", ROOT / "tests/e2e/documentation/tutorial_host.sh", name,
+                             os.getcwd(), programs])
+    pid = int(wait_until(pathlib.Path(f"/proc/{host.pid}/task/{host.pid}/children").read_text,
+                         name))
+    wait_until(lambda: host.poll() is not None or (cgroup / name / "system.slice").exists(),
+               f"systemd on {name}")
+    bash(f"""ip link add name {name} up master lan type veth peer name eth0 netns {pid}
             nsenter --net --target {pid} sh -ec 'ip link set eth0 up
               ip address add {HOSTS[name]}/24 dev eth0; ip route add default via 10.0.0.254'""")
     return pid
@@ -137,15 +139,19 @@ def matches(shown, printed):
 class Workstation:
     def __init__(self, pids):
         self.shell = subprocess.Popen(
-            ["nsenter", "--mount", "--net", "--uts", f"--target={pids['workstation']}", "unshare", "--mount", "bash"],
-            env={"PATH": PATH, "HOME": "/root"} | {f"pid_{name}": str(pid) for name, pid in pids.items()},
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, bufsize=1)
+            ["nsenter", "--mount", "--net", "--uts", f"--target={pids['workstation']}", "unshare",
+             "--mount", "bash"],
+            env={"PATH": PATH, "HOME": "/root"} | {f"pid_{name}": str(pid) for name,
+                                                   pid in pids.items()},
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            bufsize=1)
         self.shell.stdin.write(PROFILE)
 
     def run(self, commands):
         """Returns whether all commands have succeeded, and their output."""
         filled = commands.replace("YOUR_KEY_ID", KEY).replace("YOUR_SECRET_KEY", SECRET)
-        self.shell.stdin.write(f"failed=0; {{ {filled}\n}} < /dev/null; printf '\\n@@%s\\n' $(($? + failed))\n")
+        self.shell.stdin.write(
+            f"failed=0; {{ {filled}\n}} < /dev/null; printf '\\n@@%s\\n' $(($? + failed))\n")
         printed = ""
         for line in self.shell.stdout:
             if line.startswith("@@"):
@@ -161,15 +167,16 @@ class Workstation:
             if (succeeded or "can lose no more" in shown) and matches(shown, printed):
                 return True
             assert READS.match(commands), f"expected success and this output:\n{shown}"
+            # Each attempt is printed, and competes with five hosts for the CPU.
             time.sleep(1)
             return False
         wait_until(attempt, f"this output:\n{shown}")
 
 
-def follow_tutorial(cgroup):
-    start_internet()
+def follow_tutorial(cluster, cgroup):
+    start_internet(cluster)
     build_packages()
-    workstation = Workstation({name: boot(name, cgroup) for name in HOSTS})
+    workstation = Workstation({name: boot(cluster.programs, name, cgroup) for name in HOSTS})
     blocks = code_blocks("tutorial.md", "(sh|console|text)")
     assert {language for language, _ in blocks} == {"sh", "console", "text"}
     try:
@@ -177,7 +184,8 @@ def follow_tutorial(cgroup):
             if language == "sh":
                 workstation.check(block)
             elif language == "console":
-                for command, shown in re.findall(r"^\$ (.*?[^\\])\n(.*?)(?=^\$ |\Z)", block, re.M | re.S):
+                for command, shown in re.findall(r"^\$ (.*?[^\\])\n(.*?)(?=^\$ |\Z)", block,
+                                                 re.M | re.S):
                     workstation.check(command, shown)
             else:
                 wait_until(lambda: any(matches(block, text) for text in SlackAndS3.messages), block)
@@ -188,7 +196,7 @@ def follow_tutorial(cgroup):
 
 
 def own_cgroup():
-    """Returns this process's directory in the cgroup v2 hierarchy, or None if that is not writable."""
+    """Returns this process's directory in the cgroup v2 hierarchy, or None if it is read-only."""
     mount = re.search(r"(\S+) cgroup2 rw", pathlib.Path("/proc/mounts").read_text())
     own = re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(), re.M)
     return mount and own and mount[1] + own[1]
@@ -202,29 +210,27 @@ def remove_cgroup(cgroup):
     return not os.path.exists(cgroup)
 
 
-def main():
-    os.environ["PATH"] = PATH
-    os.umask(0o022)
-    if len(sys.argv) > 2:
-        # This is the first process of a PID namespace, so all hosts and servers end with it.
-        cgroup, directory = sys.argv[2:]
-        run(f"mount -t tmpfs tmpfs '{directory}'")
-        os.chdir(directory)
-        return follow_tutorial(pathlib.Path(cgroup))
-    tools = "/lib/systemd/systemd", "apt-get", "curl", "git", "ip", "nginx", "openssl", SEAWEED
-    if missing := [str(tool) for tool in tools if not shutil.which(tool)]:
-        print("skipped: not installed:", *missing)
-        return SKIPPED
-    if not own_cgroup() or subprocess.call([*UNSHARE, "ip", "link", "add", "type", "veth"]) != 0:
-        print("skipped: this user may not create containers")
-        return SKIPPED
+@pytest.mark.needs(pathlib.Path("/lib/systemd/systemd"), "apt-get", "curl", "git", "ip", "nginx",
+                   "openssl", SEAWEED)
+def test_commands_print_what_the_tutorial_shows(cluster):
+    env = {"PATH": PATH}
+    if not own_cgroup() or run(*UNSHARE, "ip", "link", "add", "type", "veth", env=env).returncode:
+        pytest.skip("this user may not create containers")
     cgroup = tempfile.mkdtemp(prefix="lignum-tutorial-", dir=own_cgroup())
-    try:
-        with tempfile.TemporaryDirectory() as directory:
-            return subprocess.call([*UNSHARE, sys.executable, "-B", __file__, programs(), cgroup, directory])
-    finally:
-        wait_until(lambda: remove_cgroup(cgroup), "the hosts to stop")
+    cluster.callback(wait_until, lambda: remove_cgroup(cgroup), "the hosts stop")
+    inside = cluster.spawn(*UNSHARE, sys.executable, "-Bm", "tests.e2e.documentation.tutorial_test",
+                           cluster.programs, cgroup, cluster.directory, cwd=ROOT, env=env,
+                           umask=0o022)
+    assert inside.wait() == 0
+
+
+def main(programs, cgroup, directory):
+    bash(f"mount -t tmpfs tmpfs '{directory}'")
+    os.chdir(directory)
+    with Cluster(programs, directory=directory) as cluster:
+        follow_tutorial(cluster, pathlib.Path(cgroup))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    # This is the first process of a PID namespace, so all hosts and servers end with it.
+    main(*sys.argv[1:])
