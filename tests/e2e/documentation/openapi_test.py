@@ -269,11 +269,15 @@ class Api:
 
 
 @pytest.fixture(scope="module")
-def api(module_cluster):
+def node(module_cluster):
     backups = module_cluster.directory / "backups"
     backups.mkdir()
-    node = start_with_streams(module_cluster, *LOCAL, "--backup-url", backups)
-    provider = ScriptedProvider(node, module_cluster)
+    return start_with_streams(module_cluster, *LOCAL, "--backup-url", backups)
+
+
+@pytest.fixture
+def api(node, cluster):
+    provider = ScriptedProvider(node, cluster)
     provider.endpoints.append("authorization")
     return Api(node, provider)
 
@@ -326,7 +330,6 @@ def test_credentials_are_required_where_described(api):
 
 
 def test_every_operation_responds_as_described(api):
-    api.exercised.clear()
     for name in ("streams", "records", "consumers", "users", "alerts", "documents", "logins",
                  "other_protocols", "errors", "cluster"):
         getattr(api, f"use_{name}")()

@@ -238,8 +238,8 @@ class Requests:
 
     def alerts(self, action, *documents):
         """Each of `documents` is a pair: the name of a rule or receiver, and its JSON."""
-        Native(self, f"alerts.{action}", *({1: ACTIONS[action], 3: name, 4: json.dumps(document)}
-                                           for name, document in documents), via=self.admin)
+        self.native(f"alerts.{action}", *({1: ACTIONS[action], 3: name, 4: json.dumps(document)}
+                                          for name, document in documents), via=self.admin)
 
     def kafka(self, api, version, body, *outcomes):
         """The response must match one of `outcomes`, which are counts of its error codes."""
@@ -284,50 +284,51 @@ class Requests:
             assert re.search(expect, reply.text), reply.text[:500]
 
     def fill_streams(self):
-        Native(self, "users.set", {1: "eve", 2: PERMISSIONS, 7: 100_000}, via=self.admin)
-        Native(self, "consumers.find", {1: 1})
-        created = Native(self, "create_stream", {1: "s-wide", 2: SHARDS},
-                         *({1: name, 2: 1} for name in NAMES + LONG_NAMES))
+        self.native("users.set", {1: "eve", 2: PERMISSIONS, 7: 100_000}, via=self.admin)
+        self.native("consumers.find", {1: 1})
+        created = self.native("create_stream", {1: "s-wide", 2: SHARDS},
+                              *({1: name, 2: 1} for name in NAMES + LONG_NAMES))
         self.wide, *self.ids = (decode(reply[1])[1] for reply in created)
 
     def fill_users(self):
-        Native(self, "users.add_provider",
-               *({1: f"p{n}", 2: f"{ISSUER}/{n}", 3: "logs"} for n in range(16)), via=self.admin)
-        Native(self, "users.add_role", {1: "all", 2: PERMISSIONS[-4:], 75: "p0:sub=*"},
-               via=self.admin)
+        self.native("users.add_provider",
+                    *({1: f"p{n}", 2: f"{ISSUER}/{n}", 3: "logs"} for n in range(16)),
+                    via=self.admin)
+        self.native("users.add_role", {1: "all", 2: PERMISSIONS[-4:], 75: "p0:sub=*"},
+                    via=self.admin)
         # Each new role is compared with all users, so most roles are added first to save time.
         roles = [{1: f"r{n}", 2: PERMISSIONS[-4:], 75: f"p0:team={n}"} for n in range(ROLES - 1)]
-        Native(self, "users.add_role", *roles[:-20], via=self.admin)
-        Native(self, "users.log_in", *({1: "p0", 2: f"{ISSUER}/0", 3: f"u{n}", 4: f"u{n}",
-                                        5: {1: "sub", 2: f"u{n}"}, 6: 1}
-                                       for n in range(USERS - ROLES - 3)),
-               via=as_node(self.node), envelope={ACTS_FOR: "__node"})
-        Native(self, "users.add_role", *roles[-20:], via=self.admin)
-        Native(self, "users.add", {1: "last", 2: PERMISSIONS}, via=self.admin)
+        self.native("users.add_role", *roles[:-20], via=self.admin)
+        self.native("users.log_in", *({1: "p0", 2: f"{ISSUER}/0", 3: f"u{n}", 4: f"u{n}",
+                                       5: {1: "sub", 2: f"u{n}"}, 6: 1}
+                                      for n in range(USERS - ROLES - 3)),
+                    via=as_node(self.node), envelope={ACTS_FOR: "__node"})
+        self.native("users.add_role", *roles[-20:], via=self.admin)
+        self.native("users.add", {1: "last", 2: PERMISSIONS}, via=self.admin)
 
     def use_records(self):
-        Native(self, "init_producer", {})
-        Native(self, "append", {1: self.wide}, payloads=[batch_of(b"v" * 1_040_000, [None] * 8)])
+        self.native("init_producer", {})
+        self.native("append", {1: self.wide}, payloads=[batch_of(b"v" * 1_040_000, [None] * 8)])
         # The limit of a group is 25 requests with the largest number of ranges.
-        Native(self, "append", *[{1: self.ids[0]}] * 25,
-               payloads=[batch_of(b"", [None] * 2 * ERASED_RANGES)] * 25)
-        Native(self, "erase", *({1: self.ids[0],
-                                 3: varint(2 * ERASED_RANGES * n) + b"\1" * (2 * ERASED_RANGES - 1)}
-                                for n in range(25)), via=self.admin)
-        Native(self, "read", {1: self.ids[0], 4: 4 << 20}, {1: self.wide, 4: 4 << 20, 10: QUERY})
-        Native(self, "offsets", {1: self.ids[0], 3: 1, 6: 1, 7: 1})
+        self.native("append", *[{1: self.ids[0]}] * 25,
+                    payloads=[batch_of(b"", [None] * 2 * ERASED_RANGES)] * 25)
+        self.native("erase", *({1: self.ids[0],
+                                3: varint(2 * ERASED_RANGES * n) + b"\1" * (2 * ERASED_RANGES - 1)}
+                               for n in range(25)), via=self.admin)
+        self.native("read", {1: self.ids[0], 4: 4 << 20}, {1: self.wide, 4: 4 << 20, 10: QUERY})
+        self.native("offsets", {1: self.ids[0], 3: 1, 6: 1, 7: 1})
         shards = [{1: stream} for stream in self.ids[:SHARDS]]
-        bounds, reads = Native(self, "bulk", {1: 1, 2: shards, 3: {3: 1, 6: 1}},
-                               {1: 1, 2: shards, 4: {4: 4 << 20, 10: QUERY}, 5: 8 << 20})
+        bounds, reads = self.native("bulk", {1: 1, 2: shards, 3: {3: 1, 6: 1}},
+                                    {1: 1, 2: shards, 4: {4: 4 << 20, 10: QUERY}, 5: 8 << 20})
         # A bulk request also succeeds if the node declines its shards.
         with self.case("bulk"):
             assert 1 in decode(bounds[1])
             assert 2 in decode(reads[1])
-        Native(self, "watch", {1: 1, 2: 1, 3: [bound for n in range(256)
-                                               for bound in (200 * n + 1, 200 * n + 200)]})
-        Native(self, "read_group", {1: 0, 2: {}}, {1: 1, 2: {}},
-               {1: 1, 3: {2: int(time.time() * 1e6)}}, via=self.admin)
-        Native(self, "trim", {1: self.ids[0], 3: 50 * ERASED_RANGES})
+        self.native("watch", {1: 1, 2: 1, 3: [bound for n in range(256)
+                                              for bound in (200 * n + 1, 200 * n + 200)]})
+        self.native("read_group", {1: 0, 2: {}}, {1: 1, 2: {}},
+                    {1: 1, 3: {2: int(time.time() * 1e6)}}, via=self.admin)
+        self.native("trim", {1: self.ids[0], 3: 50 * ERASED_RANGES})
 
     def use_kafka_records(self):
         self.kafka(22, 0, pack("hi", -1, 60_000), {OK: 1})
@@ -366,12 +367,11 @@ class Requests:
         self.change_topics(37, lambda name: text(name) + pack("ii", 2, -1), timeout + b"\0",
                            INVALID_PARTITIONS)
         self.change_topics(20, text, timeout, UNKNOWN_TOPIC)
-        Native(self, "undo_stream", {1: NAMES[-1]})
-        Native(self, "delete_stream", {1: NAMES[-1]})
+        self.native("undo_stream", {1: NAMES[-1]})
+        self.native("delete_stream", {1: NAMES[-1]})
         # Deleted streams count toward the limit.
         deleted = self.node.logctl_json("streams", "ls", "--deleted")
-        Native(self, "delete_stream", *({1: each["name"], 3: 1} for each in deleted),
-               via=self.admin)
+        self.native("delete_stream", *({1: each["name"], 3: 1} for each in deleted), via=self.admin)
         self.change_topics(19, lambda name: text(name) + pack("ihii", 1, 1, 0, 0), timeout,
                            TOPIC_EXISTS)
 
@@ -389,7 +389,7 @@ class Requests:
         self.kafka(8, 2, identity + pack("q", -1)
                    + first_partitions(NAMES[:OFFSETS], pack("q", 0) + text("")), {OK: OFFSETS})
         self.kafka(9, 2, group + first_partitions(NAMES), {OK: 1 + len(NAMES)})
-        Native(self, "consumers.list", {}, common={1: "s-classic"})
+        self.native("consumers.list", {}, common={1: "s-classic"})
         self.kafka(47, 0, group + first_partitions(NAMES), {OK: 1, SUBSCRIBED: len(NAMES)})
         groups = array([group] + [text(f"s-{n}") for n in range(ELEMENTS)])
         self.kafka(15, 0, groups, {OK: 1 + ELEMENTS})
@@ -423,10 +423,10 @@ class Requests:
 
     def use_offsets(self):
         offsets = {1: [{1: stream, 3: 1} for stream in self.ids[1:OFFSETS]]}
-        Native(self, "consumers.set_offsets", offsets, common={1: "s-reader"})
-        Native(self, "consumers.commit", offsets, common={1: "s-reader"})
-        Native(self, "consumers.list", *({1: shard} for shard in range(16)))
-        Native(self, "consumers.forget", {}, common={1: "s-reader"})
+        self.native("consumers.set_offsets", offsets, common={1: "s-reader"})
+        self.native("consumers.commit", offsets, common={1: "s-reader"})
+        self.native("consumers.list", *({1: shard} for shard in range(16)))
+        self.native("consumers.forget", {}, common={1: "s-reader"})
 
     def use_http(self):
         lines = [(name, time.time_ns(), "line") for name in NAMES[:CHANGES]]
@@ -446,14 +446,14 @@ class Requests:
 
     def use_metadata(self):
         for request in "routing", "cluster", "stat", "list_streams":
-            Native(self, request, {})
-        Native(self, "resolve", {}, {1: ["s-wide"] * 256})
-        Native(self, "describe_stream", {1: "s-wide"})
-        Native(self, "change_stream", {1: NAMES[1], 110: SHARDS})
-        Native(self, "add_groups", {1: 8}, via=self.admin)
-        Native(self, "shards.load", {}, {1: "s-wide"}, via=self.admin)
-        Native(self, "shards.balance", {}, via=self.admin)
-        Native(self, "delete_stream", {1: NAMES[1]})
+            self.native(request, {})
+        self.native("resolve", {}, {1: ["s-wide"] * 256})
+        self.native("describe_stream", {1: "s-wide"})
+        self.native("change_stream", {1: NAMES[1], 110: SHARDS})
+        self.native("add_groups", {1: 8}, via=self.admin)
+        self.native("shards.load", {}, {1: "s-wide"}, via=self.admin)
+        self.native("shards.balance", {}, via=self.admin)
+        self.native("delete_stream", {1: NAMES[1]})
         with self.case("shards.move"):
             self.node.logctl("shards", "move", "s-wide/0", "--to", "2")
 
@@ -471,7 +471,7 @@ class Requests:
         self.alerts("REMOVE", ("slow", {}))
         self.alerts("CREATE", *((f"a{n}", {"name": f"a{n}", **rule}) for n in range(RULES)))
         self.alerts("CHANGE", ("a0", {"above": 0}))
-        Native(self, "alerts.ERASE", {1: ACTIONS["ERASE"], 12: {1: "hunter2"}}, via=self.admin)
+        self.native("alerts.ERASE", {1: ACTIONS["ERASE"], 12: {1: "hunter2"}}, via=self.admin)
         for action in "CHECK_ONLY", "REPLACE", "BACKTEST", "HISTORY", "LIST", "LIST_RECEIVERS":
             self.alerts(action, ("a1", {"name": "a1", **rule}))
         for action in "RESTRICT_RECEIVER", "RESTRICT_OWNERS":
@@ -484,9 +484,9 @@ class Requests:
         kinds = numbers_in("net/proto/documents.proto", "enum Kind")
 
         def send(action, kind, documents):
-            Native(self, f"documents.{action}",
-                   *({1: actions[action], 2: kinds[kind], 3: name, 4: json.dumps(body)}
-                     for name, body in documents), via=self.admin)
+            self.native(f"documents.{action}",
+                        *({1: actions[action], 2: kinds[kind], 3: name, 4: json.dumps(body)}
+                          for name, body in documents), via=self.admin)
 
         search = {"streams": NAMES[:2], "query": "w" * 3900}
         send("CREATE", "POLICY", [(f"p{n}*", {"shard_count": 1}) for n in range(100)])
@@ -503,7 +503,7 @@ class Requests:
                               ("set_role", {1: "all", 2: PERMISSIONS[-10:], 75: "p0:sub=*"}),
                               ("set_provider", {1: "p0", 8: "label"}), ("remove_role", "all"),
                               ("remove_provider", "p0")]:
-            Native(self, f"users.{variant}", body, via=self.admin)
+            self.native(f"users.{variant}", body, via=self.admin)
 
 
 def test_no_request_stalls_a_full_node(cluster):

@@ -211,14 +211,14 @@ class TestLogins:
 
 class TestFirstFeatureLevel:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    def node(self, class_cluster, programs):
         """A cluster that is restored from a backup of version 1.0 has its level."""
         golden = ROOT / "tests/compatibility/golden/1.0.0/amd64.tar.xz"
-        output_of(class_cluster.run("tar", "--no-same-owner", "-xf", golden))
-        directory = class_cluster.directory
-        (directory / "node1").mkdir()
-        output_of(class_cluster.run(class_cluster.programs / "logd", "restore", directory / "plain",
-                                    "--data", directory / "node1/data"))
+        directory = class_cluster.directory / "node1"
+        directory.mkdir()
+        for command in (["tar", "--no-same-owner", "-xf", golden],
+                        [programs / "logd", "restore", directory / "plain", "--data", "data"]):
+            output_of(class_cluster.run(*command, cwd=directory))
         return start_with_streams(class_cluster, *LOCAL)
 
     def test_new_settings_are_refused(self, node):
