@@ -1,78 +1,80 @@
-#!/usr/bin/env -S python3 -B
 """The public interface keeps every item that a release has had.
 
-    tests/compatibility/interface_test.py build/dev/bin [--record]
-
---record writes golden/VERSION/interface.txt, provided that the build is compatible with all other
-recorded versions. The list of a released version is never changed.
+With LIGNUM_RECORD=1, this writes golden/VERSION/interface.txt, provided that the build is
+compatible with all other recorded versions. The list of a released version is never changed.
 """
 
-import base64
 import json
 import os
-import pathlib
 import re
-import sys
-import unittest.mock
-import urllib.error
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "e2e"))
+import pytest
 
-import public_interface as interface  # noqa: E402
-from node_case import NodeCase, main  # noqa: E402
+from tests.compatibility import public_interface as interface
+from tests.compatibility.builds import GOLDEN
+from tests.harness import wait_until
+from tests.harness.network import basic
 
+RECORDING = bool(os.environ.get("LIGNUM_RECORD"))
 # What these describe is replicated or stored, so that a node of an older version may read it.
 STORED_PROTOS = {"alert_log.proto", "backup.proto", "commands.proto", "peer.proto", "rules.proto",
                  "stream_settings.proto", "tier_head.proto"}
-# The receiver stores no field of these messages themselves, so ignoring one cannot make its state diverge.
+# The receiver stores no field of these messages themselves, so ignoring one cannot make its state
+# diverge.
 UNSTORED_MESSAGES = {("peer.proto", "RepairReply")}
 
 # In all commands, URL stands for a backup location, and DIR for the data directory.
 SETUP = [
-    "streams create app --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h --divert pushes",
-    "streams create tiered --shards 1 --local-retention 1d",
+    "streams create app --shards 1 --retention 30d --retention-bytes 1GiB --evict after:6h "
+    "--divert pushes", "streams create tiered --shards 1 --local-retention 1d",
     "streams create table --shards 1 --compact",
     "append app --json --key web1",
-    "users add shop --write shop-* --write-rate 1MiB/s --read-rate 1MiB/s --search-cpu 50% --max-shards 8 --expires 90d",
-    "sso add corp --issuer https://127.0.0.1:1 --client-id logs --audience logs --display-name Corp",
-    "roles add staff --read app --match corp:sub=* --read-rate 1MiB/s",
+    "users add shop --write shop-* --write-rate 1MiB/s --read-rate 1MiB/s --search-cpu 50% "
+    "--max-shards 8 --expires 90d",
+    "sso add corp --issuer https://127.0.0.1:1 --client-id logs --audience logs "
+    "--display-name Corp", "roles add staff --read app --match corp:sub=* --read-rate 1MiB/s",
     "receivers add hook --webhook https://127.0.0.1:1",
     "receivers restrict hook --to staff",
     "alerts restrict --to staff",
     "consumers seek billing app --from start",
     "metrics add lines app level:error --every 1s",
-    "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b --annotation a=b --owner ada",
-    "alerts mute errors 1h",
-    "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB --evict after:6h --divert pushes",
-    "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada --viewers staff --private",
-    "ingest-rules add probes web path=/healthz --drop --yes",
+    "alerts add errors app level:error --window 1h --every 1s --above 0 --label a=b "
+    "--annotation a=b --owner ada", "alerts mute errors 1h",
+    "policies add k8s-* --shards 1 --retention 30d --local-retention 1d --retention-bytes 1GiB "
+    "--evict after:6h --divert pushes",
+    "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada "
+    "--viewers staff --private", "ingest-rules add probes web path=/healthz --drop --yes",
     "settings set streams.undo_window 3d", "streams set app --retention-bytes 1B",
     "contexts add local 127.0.0.1:1",
 ]
-RECORDS = '{"level":"error","msg":"failed","host":"web1","ms":12}\n{"level":"info","msg":"done","ms":3}\n'
+RECORDS = ('{"level":"error","msg":"failed","host":"web1","ms":12}\n'
+           '{"level":"info","msg":"done","ms":3}\n')
 
 JSON_COMMANDS = [
     "streams describe tiered", "policies ls", "searches describe slow", "searches ls",
     "ingest-rules ls", "settings ls",
-    "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors", "append app --json",
+    "alerts describe errors", "alerts history errors", "alerts ls", "alerts test errors",
+    "append app --json",
     "backups create URL", "backups ls URL", "backups verify URL", "balance", "cluster status",
-    "consumers describe billing", "consumers ls", "consumers seek billing app --from start", "contexts ls",
-    "count app", "count app --by host --of ms", "metrics describe lines", "metrics ls", "read app", "receivers ls",
-    "roles ls", "shards ls app", "sso ls", "stat", "streams describe app", "streams describe table", "streams ls",
-    "users ls", "verify --cluster", "version",
+    "consumers describe billing", "consumers ls", "consumers seek billing app --from start",
+    "contexts ls",
+    "count app", "count app --by host --of ms", "metrics describe lines", "metrics ls", "read app",
+    "receivers ls",
+    "roles ls", "shards ls app", "sso ls", "stat", "streams describe app", "streams describe table",
+    "streams ls", "users ls", "verify --cluster", "version",
 ]
 JSON_REQUESTS = [
-    "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers", "/v1/settings",
+    "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers",
+    "/v1/settings",
     "/v1/alerts", "/v1/alerts/errors", "/v1/alerts/errors/history", "/v1/cluster", "/v1/consumers",
     "/v1/consumers/billing", "/v1/receivers", "/v1/roles", "/v1/sso", "/v1/streams/app",
-    "/v1/streams/app/counts?by=host&of=ms", "/v1/streams/app/counts?step=1h", "/v1/streams/app/records?cursor=true",
-    "/v1/streams/tiered",
+    "/v1/streams/app/counts?by=host&of=ms", "/v1/streams/app/counts?step=1h",
+    "/v1/streams/app/records?cursor=true", "/v1/streams/tiered",
     "/v1/streams/missing", "/v1/streams?counters=true&limit=9", "/v1/users", "/v1/whoami",
 ]
 ROUTES_WITH_PARAMETERS = [
-    "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers", "GET /v1/settings",
-    "POST /v1/streams/*/undo",
+    "GET /v1/policies", "GET /v1/searches", "GET /v1/ingest_rules", "GET /v1/markers",
+    "GET /v1/settings", "POST /v1/streams/*/undo",
     "GET /readyz", "GET /trafficz",
     "GET /v1/alerts", "GET /v1/alerts/*/history", "GET /v1/consumers/-", "GET /v1/streams",
     "GET /v1/streams/*/counts", "GET /v1/streams/*/records", "POST /v1/alerts/-/backtest",
@@ -81,104 +83,111 @@ ROUTES_WITH_PARAMETERS = [
 
 
 def recorded_lists():
-    return {path.parent.name: set(path.read_text().splitlines()) for path in HERE.glob("golden/*/interface.txt")}
+    return {path.parent.name: set(path.read_text().splitlines())
+            for path in GOLDEN.glob("*/interface.txt")}
 
 
 def max_level(items):
-    return max((int(item.split()[1]) for item in items if item.startswith("feature-level ")), default=0)
+    return max((int(item.split()[1]) for item in items if item.startswith("feature-level ")),
+               default=0)
 
 
-class Interface(NodeCase):
-    flags = ("--syslog-udp", "127.0.0.1:0", "--limits-disk", "1TiB", "--backup-url", "{directory}/backups",
-             "--outbound-allow", "127.0.0.1", "--zone", "a")
-    records = False
+@pytest.fixture
+def node(cluster):
+    for name in "backups", "manual":
+        (cluster.directory / name).mkdir()
+    node = cluster.start_node(
+        "--groups", "2", "--syslog-udp", "127.0.0.1:0", "--limits-disk", "1TiB", "--backup-url",
+        cluster.directory / "backups", "--outbound-allow", "127.0.0.1", "--zone", "a")
+    node.add_admin()
+    for command in SETUP:
+        node.logctl(*command.split(), stdin=RECORDS)
+    return node
 
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.enterClassContext(unittest.mock.patch.dict(os.environ, LOGCTL_CONFIG=str(cls.directory / "config.toml")))
-        (cls.directory / "manual").mkdir()
-        key = re.search(r"ada:([^@]+)@", cls.logctl("users", "add", "ada", "--admin"))[1]
-        cls.headers = {"Authorization": "Basic " + base64.b64encode(f"ada:{key}".encode()).decode()}
-        for command in SETUP:
-            cls.logctl(*command.split(), stdin=RECORDS)
 
-    def http(self, path, body=None):
-        try:
-            return self.node.request(path, body, self.headers)
-        except urllib.error.HTTPError as error:
-            return error.read().decode()
+def http(node, path, body=None):
+    return node.call(path, body, basic("ada", node.cluster.admin.key)).text
 
-    def is_settled(self):
-        """Returns true once the background work has produced all members and samples that are listed."""
-        text = self.http("/metrics")
-        return ("\nlignum_consumer_lag_records{" in text and "\nlignum_disk_limit_bytes " in text
-                and json.loads(self.http("/v1/cluster")).get("backup", {}).get("exists")
-                and json.loads(self.http("/v1/alerts/errors"))["status"]["state"] == "firing"
-                and "last_used" in self.http("/v1/users")
-                and self.logctl_json("metrics", "describe", "lines")[0]["status"]["series"])
 
-    def json_of_command(self, command):
-        places = {"URL": self.directory / "manual", "DIR": self.directory / "data"}
-        objects = self.logctl_json(*(places.get(word, word) for word in command.split()), stdin=RECORDS)
-        self.assertTrue(objects, f"logctl {command} printed nothing")
-        return {item for each in objects for item in interface.json_keys(f"logctl {command}:", each)}
+def is_settled(node):
+    """Returns true once the background work has produced all listed members and samples."""
+    text = http(node, "/metrics")
+    return ("\nlignum_consumer_lag_records{" in text and "\nlignum_disk_limit_bytes " in text
+            and json.loads(http(node, "/v1/cluster")).get("backup", {}).get("exists")
+            and json.loads(http(node, "/v1/alerts/errors"))["status"]["state"] == "firing"
+            and "last_used" in http(node, "/v1/users")
+            and node.logctl_json("metrics", "describe", "lines")[0]["status"]["series"])
 
-    def items_of_node(self):
-        self.wait_until(self.is_settled, "the node has backed up, measured its consumers and evaluated its rules")
-        exposition = self.http("/metrics")
-        yield from interface.metrics(exposition)
-        level = int(re.search(r"^lignum_max_feature_level (\d+)", exposition, re.M)[1])
-        yield from (f"feature-level {each}" for each in range(1, level + 1))
-        for command in JSON_COMMANDS:
-            yield from self.json_of_command(command)
-        for path in JSON_REQUESTS:
-            for line in self.http(path).splitlines():
-                yield from interface.json_keys(f"GET {path}:", json.loads(line))
-        for route in ROUTES_WITH_PARAMETERS:
-            method, path = route.replace("*", "app").split()
-            refusal = self.http(path + "?unknown=1", b"{}" if method == "POST" else None)
-            yield from interface.http_parameters(route, json.loads(refusal)["error"])
-        self.node.stop()
-        yield from self.json_of_command("verify DIR")
-        yield from interface.data_files(self.directory / "data")
 
-    def test_build_is_compatible_with_all_recorded_versions(self):
-        logd, fields = self.programs / "logd", interface.all_proto_fields()
-        items = {*interface.commands(self.programs / "logctl"), *interface.commands(logd), *interface.settings(logd),
-                 *interface.http_routes(), *interface.errors(), *interface.helm_values(),
-                 *(field.item for field in fields), *self.items_of_node()}
-        version = self.logctl_json("version")[0]["version"]
-        lists = recorded_lists()
-        if self.records:
-            lists.pop(version, None)
-        else:
-            self.assertTrue(lists, "no version is recorded; run with --record")
-        problems = [*missing_items(items, lists), *ungated_fields(fields, max_level(items), lists)]
-        if problems:
-            self.fail("the build breaks the promise in docs/operating/upgrading.md:\n  " + "\n  ".join(problems))
-        if self.records:
-            path = HERE / "golden" / version / "interface.txt"
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text("".join(f"{item}\n" for item in sorted(items)))
+def json_of_command(node, command):
+    places = {"URL": node.cluster.directory / "manual", "DIR": node.data}
+    objects = node.logctl_json(*(places.get(word, word) for word in command.split()), stdin=RECORDS)
+    assert objects, f"logctl {command} printed nothing"
+    return {item for each in objects for item in interface.json_keys(f"logctl {command}:", each)}
 
-    def test_only_a_marked_field_of_an_unstored_message_needs_no_feature_level(self):
-        def complaints(file, message, comment):
-            path = self.directory / file
-            path.write_text(f"message {message} {{\n  uint64 new = 99;  // {comment}\n}}\n")
-            return len(list(ungated_fields(interface.proto_fields(path), 2, recorded_lists())))
 
-        marked = "An older receiver may ignore it."
-        self.assertEqual(complaints("peer.proto", "RepairReply", marked), 0)
-        self.assertEqual(complaints("peer.proto", "RepairReply", "Since version 1.1."), 1)
-        self.assertEqual(complaints("peer.proto", "Membership", marked), 1)
-        self.assertEqual(complaints("commands.proto", "RepairReply", marked), 1)
+def items_of_node(node):
+    wait_until(lambda: is_settled(node),
+               "the node has backed up, measured its consumers and evaluated its rules")
+    exposition = http(node, "/metrics")
+    yield from interface.metrics(exposition)
+    level = int(re.search(r"^lignum_max_feature_level (\d+)", exposition, re.M)[1])
+    yield from (f"feature-level {each}" for each in range(1, level + 1))
+    for command in JSON_COMMANDS:
+        yield from json_of_command(node, command)
+    for path in JSON_REQUESTS:
+        for line in http(node, path).splitlines():
+            yield from interface.json_keys(f"GET {path}:", json.loads(line))
+    for route in ROUTES_WITH_PARAMETERS:
+        method, path = route.replace("*", "app").split()
+        refusal = http(node, path + "?unknown=1", b"{}" if method == "POST" else None)
+        yield from interface.http_parameters(route, json.loads(refusal)["error"])
+    node.stop()
+    yield from json_of_command(node, "verify DIR")
+    yield from interface.data_files(node.data)
+
+
+def test_build_is_compatible_with_all_recorded_versions(node, programs):
+    logd, fields = programs / "logd", interface.all_proto_fields()
+    items = {*interface.commands(programs / "logctl"), *interface.commands(logd),
+             *interface.settings(logd),
+             *interface.http_routes(), *interface.errors(), *interface.helm_values(),
+             *(field.item for field in fields), *items_of_node(node)}
+    version = node.logctl_json("version")[0]["version"]
+    lists = recorded_lists()
+    if RECORDING:
+        lists.pop(version, None)
+    else:
+        assert lists, "no version is recorded; run with LIGNUM_RECORD=1"
+    problems = [*missing_items(items, lists), *ungated_fields(fields, max_level(items), lists)]
+    if problems:
+        pytest.fail("the build breaks the promise in docs/operating/upgrading.md:\n  "
+                    + "\n  ".join(problems))
+    if RECORDING:
+        path = GOLDEN / version / "interface.txt"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("".join(f"{item}\n" for item in sorted(items)))
+
+
+def test_only_a_marked_field_of_an_unstored_message_needs_no_feature_level(tmp_path):
+    def complaints(file, message, comment):
+        path = tmp_path / file
+        path.write_text(f"message {message} {{\n  uint64 new = 99;  // {comment}\n}}\n")
+        return len(list(ungated_fields(interface.proto_fields(path), 2, recorded_lists())))
+
+    marked = "An older receiver may ignore it."
+    assert complaints("peer.proto", "RepairReply", marked) == 0
+    assert complaints("peer.proto", "RepairReply", "Since version 1.1.") == 1
+    assert complaints("peer.proto", "Membership", marked) == 1
+    assert complaints("commands.proto", "RepairReply", marked) == 1
 
 
 def missing_items(items, lists):
     for item in sorted(set().union(*lists.values()) - items):
-        versions = ", ".join(sorted(version for version, recorded in lists.items() if item in recorded))
-        yield f"'{item}' of version {versions} was removed or changed; keep it, and add the new form beside it"
+        versions = ", ".join(sorted(version for version, recorded in lists.items()
+                                    if item in recorded))
+        yield (f"'{item}' of version {versions} was removed or changed; keep it, and add the new "
+               "form beside it")
 
 
 def ungated_fields(fields, supported_level, lists):
@@ -194,14 +203,9 @@ def ungated_fields(fields, supported_level, lists):
             continue
         place = f"net/proto/{field.file}:{field.line}: {field.name}"
         if field.level <= released_level:
-            yield (f"{place} is new, and an older node would ignore it; write it only from feature level "
-                   f"{released_level + 1}, and give it the comment 'Since feature level {released_level + 1}'")
+            yield (f"{place} is new, and an older node would ignore it; write it only from feature "
+                   f"level {released_level + 1}, and give it the comment "
+                   f"'Since feature level {released_level + 1}'")
         elif field.level > supported_level:
-            yield f"{place} needs feature level {field.level}; raise kMaxFeatureLevel, which is {supported_level}"
-
-
-if __name__ == "__main__":
-    if "--record" in sys.argv:
-        sys.argv.remove("--record")
-        Interface.records = True
-    main()
+            yield (f"{place} needs feature level {field.level}; raise kMaxFeatureLevel, which is "
+                   f"{supported_level}")

@@ -1,30 +1,24 @@
-"""The records and the configuration that upgrade_test.py expects to survive each of its phases."""
+"""The records and the configuration that upgrade_test.py expects to survive each phase."""
 
 import contextlib
 import http.client
-import itertools
 import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 
-import record
-from cluster import wait_until
+from tests.compatibility import record
+from tests.compatibility.builds import PATIENCE, assert_same
+from tests.harness import bearer, wait_until
 
 STREAMS = ["app", "grown", "moved", "trimmed", "wide"]
-LISTINGS = ["streams ls", "users ls", "roles ls", "sso ls", "alerts ls", "metrics ls", "receivers ls",
-            "consumers describe billing"]
+LISTINGS = ["streams ls", "users ls", "roles ls", "sso ls", "alerts ls", "metrics ls",
+            "receivers ls", "consumers describe billing"]
 # Members of `streams ls` that change under load.
 COUNTERS = {"records", "appended_records", "last_append"}
 
 
-def assert_same(actual, expected, what="records"):
-    """Reports only the first differences, because unittest takes minutes to describe those of long lists."""
-    differences = [pair for pair in itertools.zip_longest(actual, expected) if pair[0] != pair[1]]
-    assert not differences, f"{what}: {len(differences)} differ, such as (actual, expected) {differences[:3]}"
-
-
 class Inventory:
-    """Fills a cluster that has two groups and one shard per stream, and remembers what it has stored.
+    """Fills a cluster with two groups and one shard per stream, and remembers what it has stored.
 
     Checks use the old logctl, because a newer one may print additional members.
     """
@@ -41,14 +35,16 @@ class Inventory:
                         "streams create counted",
                         "read app -n 700 --group billing",
                         "receivers add pager --webhook https://pager.example.com/hook",
-                        "alerts add quiet app level:error --above 1000000 --notify pager --label a=b --owner shop",
+                        "alerts add quiet app level:error --above 1000000 --notify pager "
+                        "--label a=b --owner shop",
                         "alerts add firing app secret --window 1h --every 1s",
                         "metrics add phases counted --every 1s"):
             cluster.logctl(*command.split())
-        self.send_to_each(self.names, "PUT", "", lambda name: json.dumps({"retention": f"{int(name[5:]) + 1}d"}))
-        wait_until(self.firing_since, "the alert fires")
+        self.send_to_each(self.names, "PUT", "",
+                          lambda name: json.dumps({"retention": f"{int(name[5:]) + 1}d"}))
+        wait_until(self.firing_since, "the alert fires", PATIENCE)
         self.fired = self.firing_since()
-        self.records = {stream: cluster.json("read", stream) for stream in STREAMS}
+        self.records = {stream: cluster.logctl_json("read", stream) for stream in STREAMS}
         self.configuration, self.members = {}, {}
 
     def streams_of(self, phase):
@@ -59,26 +55,29 @@ class Inventory:
         """Sends a request for each stream, through all nodes."""
         def send(first):
             node = self.cluster.nodes[first % len(self.cluster.nodes)]
-            with contextlib.closing(http.client.HTTPSConnection(node.http_host, node.port(), timeout=60,
-                                                                context=context)) as connection:
+            connection = http.client.HTTPSConnection(node.host, node.http_port, timeout=60,
+                                                     context=context)
+            with contextlib.closing(connection):
                 for name in names[first::30]:
-                    connection.request(method, f"/v1/streams/{name}{suffix}", body_of(name), headers)
+                    connection.request(method, f"/v1/streams/{name}{suffix}", body_of(name),
+                                       headers)
                     reply = connection.getresponse()
                     text = reply.read()
                     assert reply.status < 300, f"{method} {name}: {reply.status} {text}"
 
-        context, headers = self.cluster.tls, {"Authorization": f"Bearer {self.cluster.key()}"}
+        context, headers = self.cluster.trust, bearer(self.cluster.ada.key)
         with ThreadPoolExecutor(30) as pool:
             list(pool.map(send, range(30)))
 
     def firing_since(self):
-        status = self.cluster.json("alerts", "describe", "firing")[0]["status"]
+        status = self.cluster.logctl_json("alerts", "describe", "firing")[0]["status"]
         return [series["since"] for series in status["series"]]
 
     def change(self, programs):
-        """Stores each kind of state anew, so that the next phase reads what this phase's nodes wrote."""
+        """Stores each kind of state anew, so that the next phase reads what this one wrote."""
         phase, name = self.phases, f"phase{self.phases}"
-        self.send_to_each(self.streams_of(phase), "POST", "/records", lambda stream: f"{stream} {phase}")
+        self.send_to_each(self.streams_of(phase), "POST", "/records",
+                          lambda stream: f"{stream} {phase}")
         self.phases += 1
         for command in (f"users add {name} --read app",
                         f"roles add {name}-role --read app --match corp:groups={name}",
@@ -100,16 +99,20 @@ class Inventory:
     def change_table(self, phase, programs):
         """Replaces the value of one key, and adds a key that all later compactions must keep."""
         self.cluster.logctl("append", "table", "--records", programs=programs, stdin="".join(
-            json.dumps({"key": key, "msg": str(phase)}) + "\n" for key in ("last", f"key{phase}", "last")))
-        wait_until(lambda: len(self.cluster.json("read", "table")) <= phase + 2, "the table is compacted")
+            json.dumps({"key": key, "msg": str(phase)}) + "\n"
+            for key in ("last", f"key{phase}", "last")))
+        wait_until(lambda: len(self.cluster.logctl_json("read", "table")) <= phase + 2,
+                   "the table is compacted", PATIENCE)
 
     def read_configuration(self, cluster):
-        """Returns the output of each listing, without the members that the old nodes did not send."""
+        """Returns the output of each listing, without the members that old nodes did not send."""
         configuration = {}
         for command in LISTINGS:
-            objects = record.stable(cluster.json(*command.split(), programs=self.cluster.programs))
+            objects = record.stable(cluster.logctl_json(*command.split(),
+                                                        programs=self.cluster.programs))
             members = self.members.setdefault(command, set().union(*objects) - COUNTERS)
-            configuration[command] = [{name: each.get(name) for name in members} for each in objects]
+            configuration[command] = [{name: each.get(name) for name in members}
+                                      for each in objects]
         return configuration
 
     def note_configuration(self):
@@ -122,13 +125,15 @@ class Inventory:
 
     def check_records(self, cluster):
         def read(*words):
-            return cluster.json("read", *words, programs=self.cluster.programs)
+            return cluster.logctl_json("read", *words, programs=self.cluster.programs)
 
         for stream, expected in self.records.items():
             assert_same(read(stream), expected, stream)
         phases = range(self.phases)
-        assert_same(sorted((each["stream"], each["offset"], each["msg"]) for each in read("many-*")),
-                    sorted((name, phase, f"{name} {phase}") for phase in phases for name in self.streams_of(phase)))
+        assert_same(sorted((each["stream"], each["offset"], each["msg"])
+                           for each in read("many-*")),
+                    sorted((name, phase, f"{name} {phase}") for phase in phases
+                           for name in self.streams_of(phase)))
         assert_same([(each["offset"], each["key"], int(each["msg"])) for each in read("table")],
                     [*((3 * phase + 1, f"key{phase}", phase) for phase in phases),
                      (3 * self.phases - 1, "last", phases[-1])], "table")
@@ -140,8 +145,9 @@ class Inventory:
     def check(self):
         self.check_records(self.cluster)
         self.check_configuration(self.cluster)
-        assert not self.cluster.json("balance")[0]["enabled"]
-        # The states of rules pass from one metadata leader to the next, and so between the versions.
+        assert not self.cluster.logctl_json("balance")[0]["enabled"]
+        # The states of rules pass from one metadata leader to the next, and so between versions.
         assert_same(self.firing_since(), self.fired, "the start of the alert")
         wait_until(lambda: re.search(rf"^lignum_log_phases_total\S* {self.phases}$",
-                                     self.cluster.https("/metrics/logs"), re.M), "the metric has counted each phase")
+                                     self.cluster.https("/metrics/logs"), re.M),
+                   "the metric has counted each phase", PATIENCE)

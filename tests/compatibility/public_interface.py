@@ -6,19 +6,18 @@ items, and an item that disappears is an incompatible change.
 
 import concurrent.futures
 import json
-import pathlib
 import re
-import subprocess
 import typing
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from tests.harness import ROOT, output_of, repository, run
 
 # docs/http-reference.md marks these as unstable: they exist for the web UI.
 UNSTABLE = {"http-route GET /v1/streams/*/hint", "http-route GET /ui/*/*"}
 UNSTABLE_PARAMETERS = {"derived", "names", "only", "progress", "resources"}
 # The values of other labels are the names or numbers of objects.
 ENUMERATED_LABELS = {"pool", "protocol", "reason"}
-JSON_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number", float: "number"}
+JSON_TYPES = {dict: "object", list: "array", str: "string", bool: "boolean", int: "number",
+              float: "number"}
 # The members of these objects are named by the user.
 USER_OBJECTS = {"labels", "annotations", "fields", "values"}
 
@@ -27,18 +26,15 @@ def source(path):
     return (ROOT / path).read_text()
 
 
-def output_of(*words):
-    return subprocess.run(words, capture_output=True, text=True, timeout=60, check=True).stdout
-
-
 def commands(program, *words):
-    """Lists a command, its flags, the variables that its help names, and the same for its subcommands."""
-    text = output_of(program, *words, "--help")
+    """Lists a command, its flags and the variables that its help names; then its subcommands."""
+    text = output_of(run(program, *words, "--help"))
     sections = dict(re.findall(r"^(\w+):\n((?:  .*\n)+)", text, re.M))
     name = " ".join([program.name, *words])
     yield f"command {name}"
     for flags in re.findall(r"^  (-\S+)", sections["Options"], re.M):
-        yield from (f"flag {name} {flag}" for flag in flags.split(",") if flag not in ("-h", "--help"))
+        yield from (f"flag {name} {flag}" for flag in flags.split(",")
+                    if flag not in ("-h", "--help"))
     yield from (f"variable {each}" for each in re.findall(r"\bLOG(?:D|CTL)_[A-Z_]+", text))
     subcommands = re.findall(r"^  (\S+)", sections.get("Subcommands", ""), re.M)
     with concurrent.futures.ThreadPoolExecutor(max_workers=4) as pool:
@@ -48,7 +44,8 @@ def commands(program, *words):
 
 def settings(logd):
     section = ""
-    for header, name in re.findall(r"^(?:\[(\w+)\]|(\w+) =)", output_of(logd, "--print-config"), re.M):
+    for header, name in re.findall(r"^(?:\[(\w+)\]|(\w+) =)",
+                                   output_of(run(logd, "--print-config")), re.M):
         if header:
             section = header + "."
         else:
@@ -66,8 +63,7 @@ def metrics(exposition):
 
 
 def http_routes():
-    routes = re.findall(r'route\(\s*"(\w+)",\s*"([^"]+)"', source("server/http/routes.cc"))
-    return {f"http-route {method} {path}" for method, path in routes} - UNSTABLE
+    return {f"http-route {route}" for route in repository.http_routes()} - UNSTABLE
 
 
 def http_parameters(route, refusal):
@@ -79,9 +75,11 @@ def http_parameters(route, refusal):
 def errors():
     """Lists each Errc by its number, with its code and its status in HTTP."""
     numbers = dict(re.findall(r"^  (k\w+) = (\d+),", source("raft/base/error.h"), re.M))
-    names = re.findall(r'"(.*?)"', re.search(r"kNames = \{(.*?)\}", source("raft/base/error.cc"), re.S)[1])
+    names = re.findall(r'"(.*?)"', re.search(r"kNames = \{(.*?)\}", source("raft/base/error.cc"),
+                                             re.S)[1])
     exchange = source("server/http/exchange.cc")
-    statuses = {errc: status for cases, status in re.findall(r"((?:case Errc::\w+:\s*)+)return (\d+);", exchange)
+    statuses = {errc: status
+                for cases, status in re.findall(r"((?:case Errc::\w+:\s*)+)return (\d+);", exchange)
                 for errc in re.findall(r"Errc::(\w+)", cases)}
     for errc, number in numbers.items():
         name = names[int(number)]
@@ -101,7 +99,8 @@ def helm_values():
 def data_files(directory):
     """Replaces each number in a name with N. The files in state/ are LevelDB's."""
     # These include the files that a single, new node does not have.
-    yield from (f"file {name}" for name in re.findall(r'Name = "(.*)";', source("storage/io/data_layout.h")))
+    yield from (f"file {name}"
+                for name in re.findall(r'Name = "(.*)";', source("storage/io/data_layout.h")))
     for suffix in re.findall(r'Suffix = "(.*)";', source("storage/log/manifest.h")):
         yield f"file groups/N/N{suffix}"
     for path in directory.rglob("*"):
@@ -111,7 +110,7 @@ def data_files(directory):
 
 
 def json_keys(origin, value, path=""):
-    """Skips null, which means the same as an absent member, and warnings, which depend on timing."""
+    """Skips null, which is the same as an absent member, and warnings, which depend on timing."""
     if value is None or path.endswith(".warnings[]"):
         return
     if path:
@@ -139,7 +138,7 @@ class ProtoField(typing.NamedTuple):
 
 
 def proto_fields(path):
-    """Parses a file that has one declaration per line, and fails on any line that it cannot parse."""
+    """Parses a file with one declaration per line, and fails on any line that it cannot parse."""
     blocks, comment = [], ""
     for number, line in enumerate(path.read_text().splitlines(), 1):
         code, _, remark = (part.strip() for part in line.partition("//"))
@@ -156,14 +155,18 @@ def proto_fields(path):
             blocks.append((block[1], block[2], level))
         elif code == "}":
             blocks.pop()
-        elif field := re.fullmatch(r"(?:(optional|repeated) )?(?:([\w.]+|map<.+>) )?(\w+) = (\d+);", code):
+        elif field := re.fullmatch(r"(?:(optional|repeated) )?(?:([\w.]+|map<.+>) )?(\w+) = (\d+);",
+                                   code):
             label, kind, name, tag = field.groups()
-            label = label or {"message": "singular", "oneof": "oneof", "enum": "enum"}[blocks[-1][0]]
-            yield ProtoField(f"proto {path.name} {scope} {tag} {label} {kind or 'value'}", path.name, number,
-                             f"{scope}.{name}", level, ignorable)
-        elif not re.fullmatch(r"(syntax|package|import|option|reserved) .*;|message \w+ \{\}", code):
+            label = label or {"message": "singular", "oneof": "oneof",
+                              "enum": "enum"}[blocks[-1][0]]
+            yield ProtoField(f"proto {path.name} {scope} {tag} {label} {kind or 'value'}",
+                             path.name, number, f"{scope}.{name}", level, ignorable)
+        elif not re.fullmatch(r"(syntax|package|import|option|reserved) .*;|message \w+ \{\}",
+                              code):
             raise ValueError(f"{path}:{number}: cannot parse '{code}'")
 
 
 def all_proto_fields():
-    return [field for path in sorted((ROOT / "net/proto").glob("*.proto")) for field in proto_fields(path)]
+    return [field for path in sorted((ROOT / "net/proto").glob("*.proto"))
+            for field in proto_fields(path)]

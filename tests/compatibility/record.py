@@ -1,24 +1,25 @@
-#!/usr/bin/env -S python3 -B
 """Records the golden files of a release, which golden_test.py gives to every later build.
 
-    tests/compatibility/record.py build/dev/bin [--force] [--output DIRECTORY]
+    python3 -Bm tests.compatibility.record build/dev/bin [--force] [--output DIRECTORY]
 
 It writes golden/VERSION/ARCHITECTURE.tar.xz, which contains:
 
     node1, node2, node3   the data directories of a cluster that was killed under load, and
                           earlier snapshot files of them (since 1.1)
-    tier                  its backup location, with the only copy of the offloaded records (since 1.1)
-    plain, encrypted      two backups from just before that load, and backup.key (format 2 since 1.1)
+    tier                  its backup location, with the only copy of the offloaded records
+                          (since 1.1)
+    plain, encrypted      two backups from just before that load, and backup.key
+                          (format 2 since 1.1)
     untiered              a backup of format 1, from before any stream was tiered (since 1.1)
     expected.json         logctl commands with their output, and other expected results
     logd.toml, contexts.toml, login, cursor, positions.json, followed.log, *.jwt
 
-Nothing in it may expire, except what no setting can keep: the users of single sign-on, and the states
-of rules. Those are checked with the clock set back.
+Nothing in it may expire, except what no setting can keep: the users of single sign-on, and the
+states of rules. Those are checked with the clock set back.
 
-Extend it when a release stores something new. Create that both before and after the restart in fill(),
-so that it is in the snapshot files as well as in the logs. To try a change, record with --output, and
-give golden_test.py that directory in LIGNUM_GOLDEN.
+Extend it when a release stores something new. Create that both before and after the restart in
+fill(), so that it is in the snapshot files as well as in the logs. To try a change, record with
+--output, and give golden_test.py that directory in LIGNUM_GOLDEN.
 """
 
 import argparse
@@ -33,13 +34,11 @@ import tempfile
 import threading
 import time
 
-from cluster import (FOLLOWED_FILE, GOLDEN, HERE, Cluster, architecture_of, json_lines, output_of, run, runnable,
-                     wait_until)
-
-sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "server/kafka")]
-
-from tests.harness.kafka import Admin  # noqa: E402
-from sso_test import SigningKey, base64url  # noqa: E402
+from tests.compatibility.builds import (FOLLOWED_FILE, GOLDEN, PATIENCE, MixedCluster,
+                                        architecture_of, runnable)
+from tests.harness import json_lines, output_of, run, wait_until
+from tests.harness.kafka import connect
+from tests.harness.sso import SigningKey, base64url
 
 SETTINGS = """\
 groups = 2
@@ -66,8 +65,9 @@ level = "info"
 CENTURY_MS = 100 * 365 * 86_400_000
 # The suffixes of the objects that are created before and after the restart.
 PHASES = ["saved", "logged"]
-STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "objects", "agent",
-           "agent-stateless", *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered") for phase in PHASES)]
+STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "objects",
+           "agent", "agent-stateless",
+           *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered") for phase in PHASES)]
 # What logctl does not print: sets, who may own rules, and which streams are topics or were dropped.
 PATHS = ["/v1/markers", "/v1/receivers",
          "/v1/streams?names=true&only=app,topic-saved,topic-logged,dropped-saved,dropped-logged"]
@@ -85,7 +85,8 @@ def stable(value):
 def append(cluster, stream, numbers, *flags):
     """Appends records of about 500 bytes, which compress well."""
     records = ({"key": f"user{n % 17}", "level": ["info", "warn", "debug", "error", None][n % 5],
-                "event_time": f"2026-01-01T00:{n // 60 % 60:02}:{n % 60:02}.{n % 7 * 111111111:09}Z",
+                "event_time":
+                f"2026-01-01T00:{n // 60 % 60:02}:{n % 60:02}.{n % 7 * 111111111:09}Z",
                 "msg": f"GET /Größe/{n} took {n % 97} ms {'timeout' if n % 41 == 0 else 'ok'}"
                        + " 日志 padding" * 28,
                 "fields": {"host": f"web{n % 3}", "code": str(200 + n % 4 * 100)}} for n in numbers)
@@ -94,15 +95,16 @@ def append(cluster, stream, numbers, *flags):
 
 
 def add_access(cluster):
-    login = cluster.logctl("users", "add", "ada", "--admin")
-    (cluster.directory / "login").touch(0o600)
-    (cluster.directory / "login").write_text(login)
-    output_of(run(cluster.programs / "logctl", "login", "golden", stdin=login, env=cluster.environment()))
-    cluster.logctl("users", "add", "shop", "--read", "app,agent*", "--write", "shop-*", "--manage", "shop-*",
-                   "--group", "billing", "--write-rate", "10MiB/s", "--search-cpu", "50%", "--max-shards", "9")
+    cluster.add_ada()
+    output_of(cluster.run(cluster.programs / "logctl", "login", "golden",
+                          stdin=cluster.ada.file.read_text()))
+    cluster.logctl("users", "add", "shop", "--read", "app,agent*", "--write", "shop-*", "--manage",
+                   "shop-*", "--group", "billing", "--write-rate", "10MiB/s", "--search-cpu", "50%",
+                   "--max-shards", "9")
     cluster.logctl("users", "keys", "add", "shop")
     cluster.logctl("users", "keys", "rm", "shop", "1", "--yes")
-    cluster.logctl("sso", "add", "corp", "--issuer", "https://id.example.com", "--audience", "lignum")
+    cluster.logctl("sso", "add", "corp", "--issuer", "https://id.example.com", "--audience",
+                   "lignum")
     cluster.logctl("roles", "add", "developers", "--read", "app", "--match", "corp:groups=dev")
 
 
@@ -113,21 +115,23 @@ def add_streams(cluster):
         append(cluster, "app", range(1500 + 20 * number, 1520 + 20 * number), "--compress", codec)
     # Version 2 of column files splits both objects, and maps the codes of the team from the pod's.
     objects = ({"msg": json.dumps({"took": n % 97, "user": "Müller"}),
-                "fields": {"pod": json.dumps({"name": f"web{n % 4}", "team": "ab"[n % 2]})}} for n in range(6000))
-    cluster.logctl("append", "objects", "--create", "--records", stdin="".join(json.dumps(each) + "\n" for each in objects))
+                "fields": {"pod": json.dumps({"name": f"web{n % 4}", "team": "ab"[n % 2]})}}
+               for n in range(6000))
+    cluster.logctl("append", "objects", "--create", "--records",
+                   stdin="".join(json.dumps(each) + "\n" for each in objects))
     cluster.logctl("append", "app", stdin="password hunter2\nno secret\n")
     cluster.logctl("erase", "app", "--text", "hunter2", "--yes")
     cluster.logctl("erase", "app", "--text", "/77 took", "--yes")
     for stream in "grown", "moved", "trimmed":
         append(cluster, stream, range(30), "--create")
     cluster.logctl("streams", "set", "grown", "--shards", "3")
-    group = cluster.json("streams", "describe", "moved")[0]["shards"][0]["group"]
+    group = cluster.shards_of("moved")[0]["group"]
     cluster.logctl("shards", "move", "moved/0", "--to", str(3 - group))
     cluster.logctl("streams", "trim", "trimmed/0", "--before", "12", "--yes")
     for stream in "grown", "moved", "trimmed":
         append(cluster, stream, range(30, 60))
-    cluster.logctl("streams", "create", "limited", "--retention", "30d", "--retention-bytes", "1GiB",
-                   "--evict", "after:6h", "--config", "max.message.bytes=500000")
+    cluster.logctl("streams", "create", "limited", "--retention", "30d", "--retention-bytes",
+                   "1GiB", "--evict", "after:6h", "--config", "max.message.bytes=500000")
     # A read of more than 256 shards has a time cursor.
     cluster.logctl("streams", "create", "wide", "--shards", "257")
     append(cluster, "wide", range(40))
@@ -142,14 +146,15 @@ def add_compacted_stream(cluster):
         cluster.logctl("streams", "set", "table", *yes, *(f"--config={each}" for each in settings))
 
     def is_compacted():
-        shard = cluster.json("streams", "describe", "table")[0]["shards"][0]
+        shard = cluster.shards_of("table")[0]
         return shard.get("compaction", {}).get("compacted_below") == shard["end_offset"]
 
-    cluster.logctl("streams", "create", "table", "--compact", f"--config=delete.retention.ms={CENTURY_MS}")
+    cluster.logctl("streams", "create", "table", "--compact",
+                   f"--config=delete.retention.ms={CENTURY_MS}")
     append(cluster, "table", range(100))
     cluster.logctl("append", "table", "--records", stdin='{"key":"user3","msg":null}\n')
     configure("min.compaction.lag.ms=0", "min.cleanable.dirty.ratio=0", "segment.ms=1")
-    wait_until(is_compacted, "the table is compacted")
+    wait_until(is_compacted, "the table is compacted", PATIENCE)
     configure(f"min.compaction.lag.ms={CENTURY_MS}")
     append(cluster, "table", range(100, 105))
 
@@ -157,14 +162,18 @@ def add_compacted_stream(cluster):
 def add_documents(cluster, phase):
     """Adds every kind of document with all its fields, and removes one."""
     objects = {
-        "policies": [{"name": f"{phase}-*", "shard_count": 2, "retention": "30d", "retention_bytes": "1GiB",
-                      "local_retention": "7d", "evict": "after:6h"}],
-        "ingest_rules": [{"name": f"mask-{phase}", "streams": [f"web-{phase}*"], "query": r'| mask "pin=(\d+)"'},
-                         {"name": f"drop-{phase}", "streams": [f"web-{phase}"], "query": "healthz", "drop": True}],
-        "searches": [{"name": phase, "owner": "ada", "streams": ["app", "agent*"], "query": "timeout", "since": "2h",
-                      "until": "1h", "by": "host", "columns": ["host", "code"], "description": "Größe",
-                      "viewers": ["shop"], "private": True}]}
-    cluster.logctl("apply", "-f", "-", "--set", phase, "--allow-data-loss", "--yes", stdin=json.dumps(objects))
+        "policies": [{"name": f"{phase}-*", "shard_count": 2, "retention": "30d",
+                      "retention_bytes": "1GiB", "local_retention": "7d", "evict": "after:6h"}],
+        "ingest_rules": [{"name": f"mask-{phase}", "streams": [f"web-{phase}*"],
+                          "query": r'| mask "pin=(\d+)"'},
+                         {"name": f"drop-{phase}", "streams": [f"web-{phase}"], "query": "healthz",
+                          "drop": True}],
+        "searches": [{"name": phase, "owner": "ada", "streams": ["app", "agent*"],
+                      "query": "timeout", "since": "2h",
+                      "until": "1h", "by": "host", "columns": ["host", "code"],
+                      "description": "Größe", "viewers": ["shop"], "private": True}]}
+    cluster.logctl("apply", "-f", "-", "--set", phase, "--allow-data-loss", "--yes",
+                   stdin=json.dumps(objects))
     cluster.logctl("policies", "add", "removed", "--shards", "3")
     cluster.logctl("policies", "rm", "removed", "--yes")
 
@@ -175,35 +184,42 @@ def add_rules(cluster, phase):
     cluster.logctl("receivers", "restrict", receiver, "--to", "shop")
     cluster.logctl("alerts", "restrict", "--to", f"shop,staff-{phase}")
     cluster.logctl("alerts", "add", f"computed-{phase}", "app",
-                   '_stream=app took>500ms | parse | mask "pin" | set env=prod | rename host as node'
+                   '_stream=app took>500ms | parse | mask "pin" | set env=prod'
+                   " | rename host as node"
                    " | stats count() if (code>=500) as bad, count() as all by node"
                    " | math bad / all as share | fields node, share",
-                   "--above", "1000000", "--samples", "3", "--keep-firing-for", "1h", "--notify", receiver,
-                   "--annotation", "summary={{ $value | humanize }}", "--owner", "shop", "--viewers", "developers")
+                   "--above", "1000000", "--samples", "3", "--keep-firing-for", "1h", "--notify",
+                   receiver, "--annotation", "summary={{ $value | humanize }}", "--owner", "shop",
+                   "--viewers", "developers")
     cluster.logctl("alerts", "add", f"silent-{phase}", "app", "| stats count() by host", "--absent",
                    "--window", "1h", "--forget-after", "7d")
-    cluster.logctl("metrics", "add", f"idle_{phase}", "limited", "--expire", "1d", "--viewers", "shop")
+    cluster.logctl("metrics", "add", f"idle_{phase}", "limited", "--expire", "1d", "--viewers",
+                   "shop")
 
 
 def add_rule_states(cluster):
-    """Leaves series in __alerts that no evaluation can bring back, because their records are gone."""
+    """Leaves series in __alerts that no evaluation can bring back, as their records are gone."""
     def status(kind, name):
-        return cluster.json(kind, "describe", name)[0]["status"]
+        return cluster.logctl_json(kind, "describe", name)[0]["status"]
 
     rules = {("alerts", "kept"): ["--window", "5s", "--keep-firing-for", "7d"],
              ("alerts", "quiet"): ["--window", "5s", "--absent", "--forget-after", "7d"],
              ("metrics", "seen"): ["--expire", "7d"]}
     cluster.logctl("streams", "create", "watched")
     for (kind, name), flags in rules.items():
-        cluster.logctl(kind, "add", name, "watched", "| stats count() by host", "--every", "5s", "--owner", "ada",
-                       *flags)
-    wait_until(lambda: all(status(*rule)["last_evaluation"] for rule in rules), "the rules are evaluated")
+        cluster.logctl(kind, "add", name, "watched", "| stats count() by host", "--every", "5s",
+                       "--owner", "ada", *flags)
+    wait_until(lambda: all(status(*rule)["last_evaluation"] for rule in rules),
+               "the rules are evaluated", PATIENCE)
     cluster.logctl("append", "watched", stdin="host=a\nhost=a\nhost=b\n")
-    wait_until(lambda: status("alerts", "quiet")["firing_count"] == 2, "the hosts are silent")
+    wait_until(lambda: status("alerts", "quiet")["firing_count"] == 2, "the hosts are silent",
+               PATIENCE)
     silent = status("alerts", "quiet")["last_evaluation"]
-    wait_until(lambda: all(status(*rule)["last_evaluation"] >= silent for rule in rules), "all rules have caught up")
+    wait_until(lambda: all(status(*rule)["last_evaluation"] >= silent for rule in rules),
+               "all rules have caught up", PATIENCE)
     cluster.logctl("streams", "trim", "watched/0", "--before", "3", "--yes")
-    states = [{"command": [kind, "describe", name], "series": status(kind, name)["series"]} for kind, name in rules]
+    states = [{"command": [kind, "describe", name], "series": status(kind, name)["series"]}
+              for kind, name in rules]
     assert all(len(each["series"]) >= 2 for each in states), states
     return states
 
@@ -217,28 +233,30 @@ def add_single_sign_on(cluster, phase):
         keys.write_text(json.dumps({"keys": [key.jwk]}))
         secret.touch(0o600)
         secret.write_text("golden")
-        cluster.logctl("sso", "add", phase, "--issuer", issuer, "--audience", "lignum", "--jwks-file", keys,
-                       "--client-id", "web", "--client-secret-file", secret, "--client-auth", "post",
-                       "--device-client-id", "cli", "--device-client-secret-file", secret)
-        for role, match in ("staff", "email=*@example.com"), ("current", "groups=current"), ("former", "groups=former"):
-            cluster.logctl("roles", "add", f"{role}-{phase}", "--read", role, "--match", f"{phase}:{match}")
+        cluster.logctl("sso", "add", phase, "--issuer", issuer, "--audience", "lignum",
+                       "--jwks-file", keys,
+                       "--client-id", "web", "--client-secret-file", secret, "--client-auth",
+                       "post", "--device-client-id", "cli", "--device-client-secret-file", secret)
+        for role, match in ("staff", "email=*@example.com"), ("current", "groups=current"), (
+                "former", "groups=former"):
+            cluster.logctl("roles", "add", f"{role}-{phase}", "--read", role, "--match",
+                           f"{phase}:{match}")
         now = int(time.time())
         for age, groups in enumerate([["current"], [], ["current", "former"]]):
-            claims = {"iss": issuer, "aud": "lignum", "sub": "eve", "iat": now - age, "exp": now + 86_400,
+            claims = {"iss": issuer, "aud": "lignum", "sub": "eve", "iat": now - age,
+                      "exp": now + 86_400,
                       "email": "eve@example.com", "email_verified": True, "groups": groups}
-            signed = ".".join(base64url(json.dumps(part).encode()) for part in ({"alg": "ES256", "kid": "key"}, claims))
-            token = cluster.directory / f"{phase}.jwt"
-            token.touch(0o600)
-            token.write_text(f"{signed}.{base64url(key.sign('ES256', signed.encode()))}")
+            signed = ".".join(base64url(json.dumps(part).encode())
+                              for part in ({"alg": "ES256", "kid": "key"}, claims))
+            signature = base64url(key.sign("ES256", signed.encode()))
+            token = cluster.write_secret(f"{phase}.jwt", f"{signed}.{signature}")
             if "former" not in groups:
                 cluster.logctl("whoami", login=cluster.jwt_login(token))
 
 
 def add_topics(cluster, phase):
-    """Creates two streams through Kafka, and deletes one by its ID, which drops its shard for good."""
-    node, authority = cluster.nodes[0], cluster.directory / "ca.pem"
-    authority.write_text(cluster.logctl("cluster", "certificate"))
-    kafka = Admin(node.endpoint, "ada", cluster.key(), authority, host=node.http_host)
+    """Creates two streams through Kafka, and deletes one by its ID, which drops its shard."""
+    kafka = connect(cluster.nodes[0], cluster.ada)
     with kafka.file:
         for topic in f"topic-{phase}", f"dropped-{phase}":
             assert kafka.create(topic, {})[0] == 0
@@ -247,16 +265,17 @@ def add_topics(cluster, phase):
 
 
 def add_trim(cluster, phase):
-    """Returns a test of an alert whose first windows are skipped only if the trim's time is known."""
+    """Returns an alert test whose first windows are skipped only if the trim's time is known."""
     stream = f"cut-{phase}"
     cluster.logctl("streams", "create", stream)
     for _ in range(3):
         # Each record needs an evaluation of its own.
         time.sleep(2)
         cluster.logctl("append", stream, stdin="line\n")
-    first, _, last = (each["append_time"] for each in cluster.json("read", stream))
+    first, _, last = (each["append_time"] for each in cluster.logctl_json("read", stream))
     cluster.logctl("streams", "trim", f"{stream}/0", "--before", "1", "--yes")
-    return ["alerts", "test", "--streams", stream, "--every", "1s", "--window", "1s", "--since", first, "--until", last]
+    return ["alerts", "test", "--streams", stream, "--every", "1s", "--window", "1s", "--since",
+            first, "--until", last]
 
 
 def add_level_2(cluster, phase):
@@ -270,9 +289,9 @@ def offload(cluster, stream):
     def is_offloaded():
         cluster.logctl("backups", "create", cluster.directory / "tier")
         return cluster.offloaded_records(stream) == sum(
-            shard["end_offset"] for shard in cluster.json("streams", "describe", stream)[0]["shards"])
+            shard["end_offset"] for shard in cluster.shards_of(stream))
 
-    wait_until(is_offloaded, f"{stream} is offloaded")
+    wait_until(is_offloaded, f"{stream} is offloaded", PATIENCE)
 
 
 def add_accepted_loss(cluster):
@@ -308,10 +327,12 @@ def add_clients(cluster):
     cluster.logctl("read", "app", "-n", "700", "--group", "billing")
     cluster.logctl("consumers", "seek", "archive", "moved/0", "--from", "41")
     cluster.logctl("receivers", "add", "pager", "--webhook", "https://pager.example.com/hook")
-    cluster.logctl("alerts", "add", "errors", "app", "level:error", "--above", "1000000", "--for", "10m",
-                   "--notify", "pager", "--label", "team=shop", "--owner", "shop")
-    cluster.logctl("policies", "add", "k8s-*", "--shards", "2", "--retention", "30d", "--evict", "never")
-    cluster.logctl("searches", "add", "slow", "app", "timeout", "--since", "1h", "--columns", "host", "--owner", "shop")
+    cluster.logctl("alerts", "add", "errors", "app", "level:error", "--above", "1000000", "--for",
+                   "10m", "--notify", "pager", "--label", "team=shop", "--owner", "shop")
+    cluster.logctl("policies", "add", "k8s-*", "--shards", "2", "--retention", "30d", "--evict",
+                   "never")
+    cluster.logctl("searches", "add", "slow", "app", "timeout", "--since", "1h", "--columns",
+                   "host", "--owner", "shop")
     (cluster.directory / "followed.log").write_text("".join(f"line {n}\n" for n in range(50)))
     for stream, state in ("agent", "positions.json"), ("agent-stateless", "lost.json"):
         cluster.logctl("follow", FOLLOWED_FILE, stream, "--once", "--create", "-F", "host=golden",
@@ -323,58 +344,69 @@ def add_clients(cluster):
 
 def save_cursors(cluster):
     """Reads a part of two streams. Returns the time cursor, and the records after both cursors."""
-    read = cluster.json("read", "app", "-n", "1000", "--cursor-file", cluster.directory / "cursor")
+    read = cluster.logctl_json("read", "app", "-n", "1000", "--cursor-file",
+                               cluster.directory / "cursor")
     *wide, last = json_lines(cluster.https("/v1/streams/wide/records?limit=15&cursor=true"))
     assert last["cursor"].startswith("t1:"), last
-    return {"after_cursor": [each for each in cluster.json("read", "app") if each not in read],
+    return {"after_cursor": [each for each in cluster.logctl_json("read", "app")
+                             if each not in read],
             "time_cursor": last["cursor"],
-            "after_time_cursor": [each for each in cluster.json("read", "wide") if each not in wide]}
+            "after_time_cursor": [each for each in cluster.logctl_json("read", "wide")
+                                  if each not in wide]}
 
 
 def outputs_of(cluster, commands):
-    outputs = [{"command": words, "output": stable(cluster.lasting_json(*words))} for words in commands]
+    outputs = [{"command": words, "output": stable(cluster.lasting_json(*words))}
+               for words in commands]
     assert all(each["output"] for each in outputs if each["command"] != ["read", "limited"])
     return outputs
 
 
 def observe_settings(cluster):
-    kinds = ["users", "roles", "sso", "alerts", "metrics", "receivers", "policies", "searches", "ingest-rules"]
+    kinds = ["users", "roles", "sso", "alerts", "metrics", "receivers", "policies", "searches",
+             "ingest-rules"]
     return {"outputs": outputs_of(cluster, [[kind, "ls"] for kind in kinds]),
             "replies": {path: stable(json.loads(cluster.https(path))) for path in PATHS},
             "audit_head": cluster.logctl("audit", "verify").split()[-1]}
 
 
 def observe(cluster):
-    commands = [[*words, stream] for stream in STREAMS for words in (["read"], ["streams", "describe"])]
+    commands = [[*words, stream] for stream in STREAMS
+                for words in (["read"], ["streams", "describe"])]
     commands += [["read", "app", "--query", "timeout host:web1"],
                  ["read", "app", "--query", "größe code:500 level:error"],
-                 ["read", "app", "--since", "2026-01-01T00:03:00Z", "--until", "2026-01-01T00:03:20Z"],
+                 ["read", "app", "--since", "2026-01-01T00:03:00Z", "--until",
+                  "2026-01-01T00:03:20Z"],
                  ["count", "app", "--by", "host,level"], ["count", "app", "--query", "timeout"],
                  ["consumers", "describe", "billing"], ["consumers", "describe", "archive"],
-                 ["read", "lossy", "--skip-gaps"], ["read", "tiered-*", "--query", "timeout host:web1"],
-                 ["read", "tiered-*", "--since", "2026-01-01T00:03:00Z", "--until", "2026-01-01T00:03:20Z"],
-                 ["count", "tiered-*", "--by", "host,level"], ["count", "tiered-*", "--query", "level:error"]]
+                 ["read", "lossy", "--skip-gaps"],
+                 ["read", "tiered-*", "--query", "timeout host:web1"],
+                 ["read", "tiered-*", "--since", "2026-01-01T00:03:00Z", "--until",
+                  "2026-01-01T00:03:20Z"],
+                 ["count", "tiered-*", "--by", "host,level"],
+                 ["count", "tiered-*", "--query", "level:error"]]
     outputs = outputs_of(cluster, commands)
-    events = cluster.json("read", "__audit")
+    events = cluster.logctl_json("read", "__audit")
     outputs.append({"command": ["read", "__audit", "-n", str(len(events))], "output": events})
     settings = observe_settings(cluster)
-    offloaded = {stream: cluster.offloaded_records(stream) for stream in STREAMS if stream.startswith("tiered")}
+    offloaded = {stream: cluster.offloaded_records(stream) for stream in STREAMS
+                 if stream.startswith("tiered")}
     return settings | {"outputs": outputs + settings["outputs"], "offloaded": offloaded}
 
 
 def back_up(cluster):
-    (cluster.directory / "backup.key").touch(0o600)
-    (cluster.directory / "backup.key").write_text(cluster.logctl("backups", "create-key"))
+    cluster.write_secret("backup.key", cluster.logctl("backups", "create-key"))
     for name, flags in ("tier", []), ("plain", []), ("encrypted", ["--key-file", "backup.key"]):
-        # The loss in "lossy" must be accepted for each location. Earlier backups would fail to verify.
-        cluster.logctl("backups", "create", cluster.directory / name, "--accept-loss", "--yes", "--retention", "1ms",
-                       *flags)
+        # Each location must accept the loss in "lossy". Earlier backups would fail to verify.
+        cluster.logctl("backups", "create", cluster.directory / name, "--accept-loss", "--yes",
+                       "--retention", "1ms", *flags)
 
 
 def kill_under_load(cluster):
     """Appends numbers to the stream "killed". Returns how many were acknowledged."""
-    writer = cluster.spawn("append", "killed", "--create", "--batch-size", "1KiB", "-o", "json",
-                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    writer = cluster.spawn_logctl("append", "killed", "--create", "--batch-size", "1KiB", "-o",
+                                  "json", stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                  stderr=subprocess.DEVNULL)
 
     def write():
         with contextlib.suppress(BrokenPipeError), writer.stdin:
@@ -389,16 +421,18 @@ def kill_under_load(cluster):
 
 
 def file_map(cluster, node):
-    lines = json_lines(output_of(run(cluster.programs / "logctl", "verify", node.data, "--map", "-o", "json")))
+    lines = json_lines(output_of(run(cluster.programs / "logctl", "verify", node.data, "--map",
+                                     "-o", "json")))
     return [(node.data / line["path"], part) for line in lines for part in line.get("map", [])]
 
 
 def tear_tail(cluster, node):
-    """Adds the start of a frame to an active segment. Only a power failure would tear it reliably."""
+    """Adds the start of a frame to an active segment, as only a power failure would do."""
     parts = {(path, part["use"]): part for path, part in file_map(cluster, node)}
     # Manifests, and spare and sealed segments, have zeros too.
     path, tail = [(path, part) for (path, use), part in parts.items()
-                  if use == "zero_tail" and (path, "entries") in parts and (path, "footer") not in parts][-1]
+                  if use == "zero_tail" and (path, "entries") in parts
+                  and (path, "footer") not in parts][-1]
     with path.open("r+b") as segment:
         segment.seek(4096)
         frame = segment.read(min(100, tail["bytes"]))
@@ -409,7 +443,8 @@ def tear_tail(cluster, node):
 def wait_for_segments(cluster, is_done, what):
     for node in cluster.nodes:
         for group in "1", "2":
-            wait_until(lambda: is_done(node.data / "groups" / group), f"{node.directory.name} has {what}")
+            wait_until(lambda: is_done(node.data / "groups" / group), f"{node.name} has {what}",
+                       PATIENCE)
 
 
 def has_compressed_segment(group):
@@ -424,7 +459,8 @@ def save_snapshot_files(cluster):
     A group writes new ones after each trim, so the last ones cover all trims, offloads and drops.
     """
     def listing():
-        return {*cluster.directory.glob("node?/data/snapshots/*/*"), *cluster.directory.glob("node?/data/groups/*/*")}
+        return {*cluster.directory.glob("node?/data/snapshots/*/*"),
+                *cluster.directory.glob("node?/data/groups/*/*")}
 
     # This makes the cleaner finish now. Later it would remove entries that the copies need.
     for shard in "filler/0", "filler/1":
@@ -447,9 +483,10 @@ def fill(cluster):
     add_compacted_stream(cluster)
     trims = [add_level_2(cluster, "saved")]
     untiered = observe_settings(cluster)
-    untiered["outputs"] += outputs_of(cluster, [["read", stream] for stream in ("moved", "trimmed", "table")])
+    untiered["outputs"] += outputs_of(cluster, [["read", stream]
+                                                for stream in ("moved", "trimmed", "table")])
     cluster.logctl("backups", "create", cluster.directory / "untiered")
-    # After the restart, the evaluator writes a checkpoint. Only those have the rules' recent events.
+    # After the restart, the evaluator writes a checkpoint. Only those have recent rule events.
     rule_states = add_rule_states(cluster)
     add_accepted_loss(cluster)
     add_tiered_stream(cluster, "saved")
@@ -460,22 +497,24 @@ def fill(cluster):
         node.stop()
     for node in cluster.nodes:
         node.flags = [*node.flags, "--compress-segments=false", "--seal-after", "off"]
-        node.restart()
-    cluster.wait_ready()
+        node.start()
+    cluster.wait_until_ready()
     append(cluster, "app", range(2000, 3500))
     # This seals the active segment of both groups, which has up to 1 MiB.
     cluster.logctl("streams", "create", "filler", "--shards", "2")
-    first, second = (shard["group"] for shard in cluster.json("streams", "describe", "filler")[0]["shards"])
+    first, second = (shard["group"] for shard in cluster.shards_of("filler"))
     if first == second:
         cluster.logctl("shards", "move", "filler/0", "--to", str(3 - first))
     cluster.logctl("append", "filler", "--records", "--keep-shards", "--batch-size", "64KiB",
-                   stdin="".join(json.dumps({"shard": n % 2, "msg": "x" * 50_000}) + "\n" for n in range(44)))
+                   stdin="".join(json.dumps({"shard": n % 2, "msg": "x" * 50_000}) + "\n"
+                                 for n in range(44)))
     wait_for_segments(cluster, lambda group: any(group.glob("*.index")), "search indexes")
     save_snapshot_files(cluster)
     trims.append(add_level_2(cluster, "logged"))
     add_tiered_stream(cluster, "logged")
     return {"phases": PHASES, "untiered": untiered, "trims": outputs_of(cluster, trims),
-            "rule_states": rule_states, "producer": add_clients(cluster), **save_cursors(cluster), **observe(cluster)}
+            "rule_states": rule_states, "producer": add_clients(cluster), **save_cursors(cluster),
+            **observe(cluster)}
 
 
 def record(programs, directory):
@@ -483,7 +522,7 @@ def record(programs, directory):
     for name in "tier", "plain", "encrypted", "untiered":
         (directory / name).mkdir()
     flags = ["--config", directory / "logd.toml", "--backup-url", directory / "tier"]
-    with Cluster(programs, directory, flags) as cluster:
+    with MixedCluster(programs, flags, directory=directory) as cluster:
         expected = fill(cluster)
         back_up(cluster)
         expected["acknowledged"] = kill_under_load(cluster)
@@ -493,14 +532,16 @@ def record(programs, directory):
     assert uses >= {"compressed_segment", "search_index", "torn"}, uses
     assert all(any(node.data.glob("snapshots/*/snapshot-*")) for node in cluster.nodes)
     assert any(directory.glob("tier/*/retention/*"))
-    (directory / "expected.json").write_text(json.dumps(expected, ensure_ascii=False), encoding="utf-8")
+    (directory / "expected.json").write_text(json.dumps(expected, ensure_ascii=False),
+                                             encoding="utf-8")
 
 
 def archive(directory, path):
     def normalize(member):
         # The node recreates its reserve, which is 16 MiB of zeros. The others are not inputs.
         name = pathlib.PurePath(member.name).name
-        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json", "ca.pem") or name.endswith(".lock"):
+        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json",
+                    "ca.pem") or name.endswith(".lock"):
             return None
         member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
         return member
@@ -514,11 +555,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
     parser.add_argument("--force", action="store_true", help="replace the files of this version")
-    parser.add_argument("--output", type=pathlib.Path, default=GOLDEN, help="a directory to use instead of golden")
+    parser.add_argument("--output", type=pathlib.Path, default=GOLDEN,
+                        help="a directory to use instead of golden")
     arguments = parser.parse_args()
     architecture, _ = architecture_of(arguments.programs)
     programs = runnable(arguments.programs.resolve())
-    target = arguments.output / output_of(run(programs / "logd", "--version")).split()[1] / f"{architecture}.tar.xz"
+    target = arguments.output / output_of(run(programs / "logd",
+                                              "--version")).split()[1] / f"{architecture}.tar.xz"
     if target.exists() and not arguments.force:
         sys.exit(f"{target} exists; --force replaces it, but never do that for a published release")
     with tempfile.TemporaryDirectory() as temporary:
