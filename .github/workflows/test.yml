@@ -138,7 +138,7 @@ jobs:
         run: |
           mkdir -p build/dist-amd64/root/usr
           tar -xf build/dist-packages/*.tar.gz --strip-components=1 -C build/dist-amd64/root/usr
-      - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static
+      - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static python3-pytest
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         id: tools
         with:
