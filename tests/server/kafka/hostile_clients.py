@@ -1,41 +1,26 @@
-#!/usr/bin/env python3
 """Attacks a node with Kafka's protocol while a polite client writes and reads.
 
-Usage: hostile_clients.py BIN_DIR. Prints the node's memory and the polite client's times for each
-attack. Fails if that client meets an error, or the node exceeds its memory limit.
+    python3 -Bm tests.server.kafka.hostile_clients build/dev/bin
+
+Prints the node's memory and the polite client's times for each attack. Fails if that client meets
+an error, or the node exceeds its memory limit.
 """
+
 import gzip
 import resource
 import socket
 import struct
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
 
+from tests.harness import Cluster
+from tests.harness.kafka import varint
+from tests.harness.kafka_wire import crc32c, text
+
 MIB = 1 << 20
 MEMORY_MAX = 1024 * MIB
-CRC_TABLE = []
-for entry in range(256):
-    for _ in range(8):
-        entry = (entry >> 1) ^ (0x82F63B78 if entry & 1 else 0)
-    CRC_TABLE.append(entry)
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = CRC_TABLE[(crc ^ byte) & 255] ^ (crc >> 8)
-    return crc ^ 0xFFFFFFFF
-
-
-def varint(number):
-    number, out = (number << 1) ^ (number >> 63), b''
-    while number > 127:
-        number, out = number >> 7, out + bytes([number & 127 | 128])
-    return out + bytes([number])
 
 
 def batch(values, compressed=False, claimed=None):
@@ -48,10 +33,6 @@ def batch(values, compressed=False, claimed=None):
     rest = struct.pack('>hiqqqhii', int(compressed), count - 1, 1, 1, -1, -1, -1, count)
     rest += gzip.compress(records) if compressed else records
     return struct.pack('>qiibI', 0, len(rest) + 9, -1, 2, crc32c(rest)) + rest
-
-
-def text(name):
-    return struct.pack('>h', len(name)) + name.encode()
 
 
 def frame(key, version, body):
@@ -132,7 +113,8 @@ def attacks(port):
         '2,000 waiting fetches': lambda: send_and_stall(port, 2000, fetch('idle', 0) * 20),
         '1,000 announce 100 MiB': lambda: send_and_stall(port, 1000, announced + bytes(1000)),
         '20 send 90 of 100 MiB': lambda: send_and_stall(port, 20, announced + bytes(90 * MIB)),
-        '1,000 readers take nothing': lambda: send_and_stall(port, 1000, fetch('big', 0) * 50, 4096),
+        '1,000 readers take nothing':
+            lambda: send_and_stall(port, 1000, fetch('big', 0) * 50, 4096),
         '4,000 gzip bombs of 8 MB': lambda: bombs(port),
     }
 
@@ -161,6 +143,7 @@ def run(process, port):
         assert memory < MEMORY_MAX, 'the node uses too much memory'
         for connection in connections:
             connection.close()
+        # The node frees the memory of this attack before the next one is measured.
         time.sleep(1.5)
         peak_memory(process)
 
@@ -168,21 +151,11 @@ def run(process, port):
 def main():
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    with tempfile.TemporaryDirectory() as directory:
-        port_file = Path(directory) / 'port'
+    with Cluster(sys.argv[1]) as cluster:
         # Without the variable, only root may write to clear_refs.
-        process = subprocess.Popen([
-            'env', 'LIGNUM_CORE_DUMPS=1',
-            Path(sys.argv[1]) / 'logd', '--data', Path(directory) / 'data', '--listen', '127.0.0.1:0',
-            '--http', 'off', '--groups', '2', '--limits-memory', '512MiB', '--port-file', port_file])
-        try:
-            while not port_file.exists():
-                assert process.poll() is None, 'the node did not start'
-                time.sleep(0.05)
-            run(process, int(port_file.read_text()))
-        finally:
-            process.terminate()
-            process.wait()
+        node = cluster.start_node('--http', 'off', '--groups', '2', '--limits-memory', '512MiB',
+                                  env={'LIGNUM_CORE_DUMPS': '1'})
+        run(node.process, node.port)
 
 
 if __name__ == '__main__':

@@ -3,21 +3,22 @@
 import concurrent.futures
 import time
 
-from faults import HEARTBEAT, coordinator_of, writing
-from harness import MAIN_CLIENTS, SHARDS, Cluster, share_all, wait_for
+from tests.harness import wait_until
+from tests.server.kafka.clients.faults import HEARTBEAT, coordinator_of, writing
+from tests.server.kafka.clients.rig import MAIN_CLIENTS, SHARDS, share_all
 
 
 class Group:
     """The members of one consumer group, which all use the same client."""
 
-    def __init__(self, cluster, client):
-        self.cluster = cluster
+    def __init__(self, rig, client):
+        self.rig = rig
         self.client = client
         self.members = []
         self.former = []
 
     def add(self, **options):
-        self.members.append(self.cluster.driver(
+        self.members.append(self.rig.driver(
             self.client, "consume", topic="t", group=self.client, commit="sync", **options))
         return self.members[-1]
 
@@ -26,13 +27,13 @@ class Group:
         self.former.append(member.finish())
 
     def described(self):
-        return self.cluster.json("consumers", "describe", self.client)[0]
+        return self.rig.logctl_json("consumers", "describe", self.client)[0]
 
     def owners(self):
         return [shard.get("member") for shard in self.described()["shards"]]
 
     def wait_until_shared(self):
-        wait_for(f"shared group of {self.client}", lambda: share_all(self.members), 120)
+        wait_until(lambda: share_all(self.members), f"shared group of {self.client}", 120)
 
     def changes(self):
         return sum(len(member.said("assigned")) for member in self.members)
@@ -47,7 +48,8 @@ def upgrade(group):
     group.wait_until_shared()
     group.remove(first)
     waiting = group.add(protocol="consumer")
-    wait_for("takeover by the last classic member", lambda: share_all([second]))
+    wait_until(lambda: share_all([second]), "takeover by the last classic member")
+    # Nothing may happen for several heartbeats.
     time.sleep(4 * HEARTBEAT)
     assert not waiting.partitions(), "a member got shards while a classic one was left"
     group.remove(second)
@@ -61,7 +63,7 @@ def upgrade(group):
 def add_member(group):
     """The time is counted from the join, because a JVM takes seconds to start."""
     group.add(protocol="consumer", instance="static")
-    wait_for("join", lambda: len(group.described()["members"]) == len(group.members), 120)
+    wait_until(lambda: len(group.described()["members"]) == len(group.members), "join", 120)
     start = time.monotonic()
     group.wait_until_shared()
     took = time.monotonic() - start
@@ -78,42 +80,43 @@ def restart_static_member(group):
     assert returned.partitions() == partitions and len(other.said("assigned")) == changes
 
 
-def kill_coordinator(cluster, groups):
+def kill_coordinator(rig, groups):
     before = [(group.changes(), group.owners()) for group in groups]
-    port = wait_for("coordinator", lambda: coordinator_of(cluster.ports, groups[0].client))
-    cluster.kill(port)
+    node = wait_until(lambda: coordinator_of(rig, rig.nodes, groups[0].client), "coordinator")
+    rig.kill(node)
     # Longer than a session, so that a member that did not find the new coordinator would expire.
     time.sleep(55)
-    cluster.start(port)
-    cluster.wait_until_healthy()
+    node.start()
+    rig.wait_until_healthy()
     for group, old in zip(groups, before):
-        with cluster.rig.case(group.client):
+        with rig.case(group.client):
             assert (group.changes(), group.owners()) == old, "a rebalance"
             print(f"{group.client}: the coordinator was killed, and no shard moved")
 
 
 def follow_pattern(group):
     """A member finds the streams that match its pattern, also those created later."""
-    cluster, name = group.cluster, f"p-{group.client}"
+    rig, name = group.rig, f"p-{group.client}"
 
     def create(number):
-        cluster.logctl("streams", "create", f"{name}-{number}", "--shards", "1")
-        producer = cluster.driver("franz-go", "produce", topic=f"{name}-{number}")
+        rig.logctl("streams", "create", f"{name}-{number}", "--shards", "1")
+        producer = rig.driver("franz-go", "produce", topic=f"{name}-{number}")
         producer.send(f"k{number}")
         producer.finish()
 
     # franz-go joins only after its own metadata has a matching topic.
     create(1)
-    member = cluster.driver(group.client, "consume", topic="-", pattern=f"^{name}-[0-9]+",
-                            group=name, protocol="consumer", assignor="range")
-    wait_for("record of the first stream", lambda: "k1" in member.keys())
+    member = rig.driver(group.client, "consume", topic="-", pattern=f"^{name}-[0-9]+",
+                        group=name, protocol="consumer", assignor="range")
+    wait_until(lambda: "k1" in member.keys(), "record of the first stream")
     create(2)
-    wait_for("record of a new stream", lambda: "k2" in member.keys())
-    cluster.logctl("streams", "delete", "--yes", f"{name}-1")
+    wait_until(lambda: "k2" in member.keys(), "record of a new stream")
+    rig.logctl("streams", "delete", "--yes", f"{name}-1")
+    # The member learns of the deletion before the next stream exists.
     time.sleep(2 * HEARTBEAT)
     create(3)
-    wait_for("record after a deletion", lambda: "k3" in member.keys())
-    described = cluster.json("consumers", "describe", name)[0]
+    wait_until(lambda: "k3" in member.keys(), "record after a deletion")
+    described = rig.logctl_json("consumers", "describe", name)[0]
     assert (described["state"], described["protocol"]) == ("stable", "range"), described
     member.finish(20)
     print(f"{group.client}: a pattern follows new and deleted streams")
@@ -121,9 +124,9 @@ def follow_pattern(group):
 
 def consumer_protocol(rig):
     """With one data group, all consumer groups have the same coordinator."""
-    cluster = Cluster(rig, 3, groups=1)
-    cluster.logctl("streams", "create", "t", "--shards", str(SHARDS))
-    groups = [Group(cluster, client) for client in rig.chosen(MAIN_CLIENTS)]
+    rig.start_nodes(3, groups=1)
+    rig.logctl("streams", "create", "t", "--shards", str(SHARDS))
+    groups = [Group(rig, client) for client in rig.chosen(MAIN_CLIENTS)]
 
     def with_each(step):
         def run(group):
@@ -133,16 +136,16 @@ def consumer_protocol(rig):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(run, groups))
 
-    producer = cluster.driver("franz-go", "produce", topic="t")
+    producer = rig.driver("franz-go", "produce", topic="t")
     with writing([producer], 0.1):
         for step in (upgrade, add_member, restart_static_member):
             with_each(step)
-        kill_coordinator(cluster, groups)
+        kill_coordinator(rig, groups)
     written = {key for key, _, _ in producer.finish().said("ack")}
     assert written == set(producer.sent), producer.complaints()[-3:]
 
     def read_everything(group):
-        wait_for("all records", lambda: set(group.keys()) == written)
+        wait_until(lambda: set(group.keys()) == written, "all records")
         print(f"{group.client}: read all {len(written)} records, "
               f"{len(group.keys()) - len(written)} of them twice")
         for member in list(group.members):

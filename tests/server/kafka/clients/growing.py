@@ -1,25 +1,19 @@
-"""A topic gets more partitions while the agent and HTTP clients write, and a consumer group reads."""
+"""A topic gets more partitions while the agent and HTTP clients write and a group reads."""
 
 import collections
 import itertools
 import json
 import os
-import subprocess
 import threading
 import time
-import urllib.request
 
-from harness import Cluster, wait_for
-from usage import TOOLS
+from tests.harness import HttpError, json_lines, output_of, wait_until
+from tests.server.kafka.clients.usage import TOOLS
 
 TOPIC = "app"
 # Enough for every partition to get some.
 KEYS = 200
 PHASE_SECONDS = float(os.environ.get("GROWTH_SECONDS", 10))
-
-
-def http_port(port):
-    return port + 5
 
 
 class Writer(threading.Thread):
@@ -41,7 +35,7 @@ class Writer(threading.Thread):
                           for number in range(turn * self.count, (turn + 1) * self.count)]
                 self.write(values)
                 self.sent += values
-        except OSError as error:
+        except (OSError, HttpError) as error:
             self.error = error
 
     def finish(self):
@@ -51,37 +45,37 @@ class Writer(threading.Thread):
         return self.sent
 
 
-def post(port, path, body, kind="text/plain"):
-    request = urllib.request.Request(f"http://127.0.0.1:{http_port(port)}/v1/{path}", body.encode(),
-                                     {"Content-Type": kind})
-    with urllib.request.urlopen(request, timeout=60) as reply:
-        return json.load(reply)
+def post(node, path, body, kind="text/plain"):
+    return node.call(f"/v1/{path}", body, {"Content-Type": kind}).ok().json()
 
 
-def start_writers(cluster, path):
+def start_writers(rig, path):
     records = f"streams/{TOPIC}/records"
-    producer = post(cluster.ports[0], "producers", "")["producer"]
+    producer = post(rig.nodes[0], "producers", "")["producer"]
 
     def to_file(values):
         with path.open("a") as file:
             file.write("".join(value + "\n" for value in values))
 
     def with_keys(values):
-        lines = [json.dumps({"message": value, "key": "k" + value.split("-")[1]}) for value in values]
-        post(cluster.ports[1], records + "?key_field=key", "\n".join(lines), "application/x-ndjson")
+        lines = [json.dumps({"message": value, "key": "k" + value.split("-")[1]})
+                 for value in values]
+        post(rig.nodes[1], records + "?key_field=key", "\n".join(lines), "application/x-ndjson")
 
     def twice(values):
         sequence = values[0].split("-")[2]
-        for port in cluster.ports[1:]:
-            post(port, f"{records}?producer={producer}&sequence={sequence}", "\n".join(values))
+        for node in rig.nodes[1:]:
+            post(node, f"{records}?producer={producer}&sequence={sequence}", "\n".join(values))
 
-    return [Writer("agent", to_file, 20), Writer("keyed", with_keys, 20), Writer("idempotent", twice, 5)]
+    return [Writer("agent", to_file, 20), Writer("keyed", with_keys, 20),
+            Writer("idempotent", twice, 5)]
 
 
 def check_once(what, found, sent):
     doubled = [value for value, count in collections.Counter(found).items() if count > 1]
     lost = set(sent) - set(found)
-    assert not doubled and not lost, f"{what}: {len(lost)} lost, {len(doubled)} doubled: {[*lost, *doubled][:5]}"
+    assert not doubled and not lost, \
+        f"{what}: {len(lost)} lost, {len(doubled)} doubled: {[*lost, *doubled][:5]}"
 
 
 def check_key_order(values):
@@ -95,38 +89,38 @@ def check_key_order(values):
 
 
 def growth(rig):
-    cluster = Cluster(rig, 3, flags=lambda port: ["--http", f"127.0.0.1:{http_port(port)}"])
-    cluster.logctl("streams", "create", TOPIC, "--shards", "4")
-    cluster.logctl("consumers", "seek", "g", TOPIC, "--from", "start")
+    rig.start_nodes(3)
+    rig.logctl("streams", "create", TOPIC, "--shards", "4")
+    rig.logctl("consumers", "seek", "g", TOPIC, "--from", "start")
     # With `latest`, only the node keeps the members from skipping the start of a new partition.
-    members = [cluster.driver("java-4.4.0", "consume", topic=TOPIC, group="g", commit="sync",
-                              reset="latest", metadata=3000) for _ in range(2)]
+    members = [rig.driver("java-4.4.0", "consume", topic=TOPIC, group="g", commit="sync",
+                          reset="latest", metadata=3000) for _ in range(2)]
 
     def wait_for_assignment(count):
-        wait_for(f"assignment of {count} partitions", lambda: all(m.partitions() for m in members) and
-                 sorted(p for m in members for p in m.partitions()) == list(range(count)), 180)
-
-    def logctl(log, *words, **settings):
-        return rig.start(log, [rig.arguments.bin / "logctl", "--endpoints", cluster.bootstrap,
-                               "--token-file", cluster.token, *words], **settings)
+        wait_until(lambda: all(m.partitions() for m in members) and
+                   sorted(p for m in members for p in m.partitions()) == list(range(count)),
+                   f"assignment of {count} partitions", 180)
 
     def start_agent():
-        return logctl("agent", "follow", path, TOPIC, "--state-file", rig.directory / "agent.state")
+        return rig.spawn_logctl("follow", path, TOPIC, "--state-file", "agent.state",
+                                log="agent.log")
 
     wait_for_assignment(4)
     path, tailed = rig.directory / "lines.log", rig.directory / "tailed"
     path.touch()
     with tailed.open("w") as output:
-        logctl("tail", "tail", "-f", "-n", "1000000", "-o", "json", TOPIC, stdout=output)
+        rig.spawn_logctl("tail", "-f", "-n", "1000000", "-o", "json", TOPIC, log="tail.log",
+                         stdout=output)
     agent = start_agent()
-    writers = start_writers(cluster, path)
+    writers = start_writers(rig, path)
+    # Each number of partitions carries the load for a while.
     time.sleep(PHASE_SECONDS)
-    subprocess.run(rig.java("java-4.4.0", TOOLS["topics"], "--bootstrap-server", cluster.bootstrap, "--alter",
-                            "--topic", TOPIC, "--partitions", "7"), check=True, capture_output=True, timeout=180)
+    output_of(rig.run(*rig.java("java-4.4.0", TOOLS["topics"]), "--bootstrap-server", rig.bootstrap,
+                      "--alter", "--topic", TOPIC, "--partitions", "7", timeout=180))
     wait_for_assignment(7)
     time.sleep(PHASE_SECONDS)
     began = time.monotonic()
-    cluster.logctl("streams", "set", TOPIC, "--shards", "12")
+    rig.logctl("streams", "set", TOPIC, "--shards", "12")
     took = time.monotonic() - began
     agent.kill()
     agent.wait()
@@ -138,15 +132,17 @@ def growth(rig):
     def consumed():
         return [record for member in members for record in member.said("record")]
 
-    wait_for("end of the tail", lambda: tailed.read_text().count("\n") >= len(sent), 120)
-    wait_for("end of the consumer group", lambda: len(consumed()) >= len(sent), 120)
+    wait_until(lambda: tailed.read_text().count("\n") >= len(sent), "end of the tail", 120)
+    wait_until(lambda: len(consumed()) >= len(sent), "end of the consumer group", 120)
     for member in members:
         assert not member.finish().complaints(), member.complaints()
     check_once("the consumer group", [value for *_, value in consumed()], sent)
-    assert {int(partition) for partition, *_ in consumed()} == set(range(12)), "a partition has no records"
-    for what, records in [("the tail", map(json.loads, tailed.read_text().splitlines())),
-                          ("a later read", cluster.json("read", TOPIC))]:
+    assert {int(partition) for partition, *_ in consumed()} == set(range(12)), \
+        "a partition has no records"
+    for what, records in [("the tail", json_lines(tailed.read_text())),
+                          ("a later read", rig.logctl_json("read", TOPIC))]:
         values = [record["msg"] for record in records]
         check_once(what, values, sent)
         check_key_order(values)
-    print(f"{len(sent)} records, each read once; the step from 7 to 12 shards took {took * 1000:.0f} ms")
+    print(f"{len(sent)} records, each read once; the step from 7 to 12 shards took "
+          f"{took * 1000:.0f} ms")

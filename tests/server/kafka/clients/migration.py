@@ -6,14 +6,13 @@ MirrorMaker's configuration, its user's permissions and the jq program are read 
 import itertools
 import re
 import shlex
-import subprocess
 import time
 
-from harness import HERE, Cluster
-from toolkit import (Client, Counter, assert_same, eventually, java, repeating, start_server,
-                     stop_server, write_properties)
+from tests.harness import DOCS, free_port, key_in, output_of, run
+from tests.server.kafka.clients.toolkit import (PATIENCE, Client, Counter, assert_same, eventually,
+                                                java, repeating, stop_server, write_properties)
 
-RECIPE = HERE.parents[3] / "docs/kafka-migration.md"
+RECIPE = DOCS / "kafka-migration.md"
 TOPICS = {"orders": (12, {"retention.ms": "2592000000", "max.message.bytes": "10485760"}),
           "prices": (3, {"cleanup.policy": "compact"}),
           "payments": (2, {"message.timestamp.type": "LogAppendTime"})}
@@ -24,7 +23,7 @@ STREAMS_TOPICS = ["events", "counts", "counter-totals-changelog", "counter-windo
 
 def start_kafka(rig):
     """Starts one node that is both broker and controller, and returns a client for it."""
-    broker, controller = (f"127.0.0.1:{rig.arguments.port + i}" for i in (3, 4))
+    broker, controller = (f"127.0.0.1:{free_port()}" for _ in range(2))
     settings = write_properties(rig.directory / "kafka.properties", {
         "process.roles": "broker,controller", "node.id": 1, "log.dirs": rig.directory / "kafka",
         "listeners": f"PLAINTEXT://{broker},CONTROLLER://{controller}",
@@ -33,22 +32,20 @@ def start_kafka(rig):
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
         "transaction.state.log.num.partitions": 1, "group.initial.rebalance.delay.ms": 0,
         "log.cleaner.dedupe.buffer.size": 4 << 20})
-    subprocess.run(java(rig, "kafka.tools.StorageTool", "format", "--config", settings,
-                        "--cluster-id", "bGlnbnVtLW1pZ3JhdGlvbg"), check=True, capture_output=True)
-    start_server(rig, "kafka", java(rig, "kafka.Kafka", settings))
+    output_of(rig.run(*java(rig, "kafka.tools.StorageTool"), "format", "--config", settings,
+                      "--cluster-id", "bGlnbnVtLW1pZ3JhdGlvbg", timeout=PATIENCE))
+    rig.spawn(*java(rig, "kafka.Kafka", settings), log="kafka.log")
     return Client(rig, broker)
 
 
 class Login:
     """The user of the recipe, and its settings for each kind of client."""
 
-    def __init__(self, cluster):
-        cluster.logctl("users", "add", "ada", "--admin")
+    def __init__(self, rig):
+        rig.add_admin()
         command = re.search(r"(?m)^logctl (users add mirror .*)", RECIPE.read_text())[1]
-        key = re.search(r"mirror:(.*)@", cluster.logctl(*shlex.split(command)))[1]
-        authority = cluster.rig.directory / "ca.pem"
-        authority.write_text(cluster.logctl("cluster", "certificate"))
-        self.placeholders = {"node1:7400,node2:7400,node3:7400": cluster.bootstrap,
+        key, authority = key_in(rig.logctl(*shlex.split(command))), rig.ca_file()
+        self.placeholders = {"node1:7400,node2:7400,node3:7400": rig.bootstrap,
                              "/etc/kafka/lignum-ca.pem": str(authority), "lgn_...": key}
         self.librdkafka = {"security.protocol": "SASL_SSL", "sasl.mechanism": "PLAIN",
                            "ssl.ca.location": str(authority), "sasl.username": "mirror",
@@ -137,11 +134,11 @@ def assert_has_offsets(lignum, group):
     assert min(offsets) >= 0, offsets
 
 
-def assert_drained(cluster, originals):
+def assert_drained(rig, originals):
     """Compares MirrorMaker's positions with the last record of each partition in Kafka."""
     program = re.search(r"jq -rs '([^']*)'", RECIPE.read_text())[1]
-    stored = cluster.logctl("read", "mm2-offsets.kafka.internal", "-o", "json")
-    positions = subprocess.check_output(["jq", "-rs", program], input=stored, text=True).split()
+    stored = rig.logctl("read", "mm2-offsets.kafka.internal", "-o", "json")
+    positions = output_of(run("jq", "-rs", program, stdin=stored)).split()
     ends = {f"{topic}:{number}:{records[-1].offset + 1}" for topic, partitions in originals.items()
             for number, records in enumerate(partitions) if records}
     assert not (missing := ends.difference(positions)), f"it has not reached {sorted(missing)[:3]}"
@@ -178,15 +175,15 @@ def fill_kafka(kafka):
 def start_mirror(rig, kafka, login):
     settings = rig.directory / "mm2.properties"
     settings.write_text(login.mirror_properties().replace("kafka1:9092", kafka.bootstrap))
-    return start_server(rig, "mirror",
-                        java(rig, "org.apache.kafka.connect.mirror.MirrorMaker", settings))
+    return rig.spawn(*java(rig, "org.apache.kafka.connect.mirror.MirrorMaker", settings),
+                     log="mirror.log")
 
 
-def move_lagging_group(cluster, kafka, lignum, shop):
+def move_lagging_group(rig, kafka, lignum, shop):
     """The group moves while the producers still write to Kafka, and a Lignum node is killed."""
     # MirrorMaker may be unable to translate an offset among the records that it copies first.
     originals = {"orders": kafka.read("orders")}
-    eventually("copy of the old records", lambda: assert_drained(cluster, originals))
+    eventually("copy of the old records", lambda: assert_drained(rig, originals))
     shop.send(3000)
     shop.flush()
     already_read = commit_with_lag(kafka, LAGGING_GROUP)
@@ -194,11 +191,12 @@ def move_lagging_group(cluster, kafka, lignum, shop):
         with repeating(shop.send, 0.2):
             eventually("translated offsets", lambda: assert_has_offsets(lignum, LAGGING_GROUP))
             member = Member(consumer, ["orders"])
-            port = cluster.leader_port("orders", 0)
-            cluster.kill(port)
+            node = rig.leader_of("orders", 0)
+            rig.kill(node)
+            # MirrorMaker and the member must continue without the node.
             time.sleep(3)
-            cluster.start(port)
-            cluster.wait_until_healthy()
+            node.start()
+            rig.wait_until_healthy()
         shop.flush()
         unread = values(kafka, "orders") - already_read
         member.read(unread)
@@ -208,27 +206,27 @@ def move_lagging_group(cluster, kafka, lignum, shop):
           f"and read {again} of the {len(already_read)} before them again")
 
 
-def finish_copy(cluster, kafka, lignum, mirror):
+def finish_copy(rig, kafka, lignum, mirror):
     """Waits until MirrorMaker has copied all records and offsets, stops it, and compares."""
     originals = {topic: kafka.read(topic) for topic in [*TOPICS, *STREAMS_TOPICS]}
-    eventually("complete copy", lambda: assert_drained(cluster, originals))
+    eventually("complete copy", lambda: assert_drained(rig, originals))
     for group, topic in (("billing", "orders"), ("billing", "payments"), ("counter", "events"),
                          ("counter", "counter-words-repartition"), (LAGGING_GROUP, "orders")):
         eventually("translated offsets", lambda: lignum.assert_no_lag(group, topic))
-    print(cluster.logctl("consumers", "ls"), end="")
+    print(rig.logctl("consumers", "ls"), end="")
     stop_server(mirror)
     for topic, partitions in originals.items():
         check_copy(kafka, lignum, topic, partitions)
     assert not any(each.startswith(b"aborted") for each in values(lignum, "payments"))
-    log = (cluster.rig.directory / "mirror.log").read_text()
+    log = (rig.directory / "mirror.log").read_text()
     assert not (refused := re.findall(r"Could not (?:create|alter).*", log)), refused
 
 
 def migration(rig):
     kafka = start_kafka(rig)
-    cluster = Cluster(rig, 3)
-    login = Login(cluster)
-    lignum = Client(rig, cluster.bootstrap, login.librdkafka)
+    rig.start_nodes(3)
+    login = Login(rig)
+    lignum = Client(rig, rig.bootstrap, login.librdkafka)
     shop = fill_kafka(kafka)
     counter = Counter(rig, kafka)
     counter.start(kafka)
@@ -237,14 +235,14 @@ def migration(rig):
     kafka_topics = kafka.topics()
 
     mirror = start_mirror(rig, kafka, login)
-    move_lagging_group(cluster, kafka, lignum, shop)
+    move_lagging_group(rig, kafka, lignum, shop)
     # The other consumers finish in Kafka.
     with kafka.consumer("billing") as consumer:
         Member(consumer, ["orders", "payments"]).read(values(kafka, "orders", "payments"))
     counter.send(1000)
     counter.check()
     counter.stop()
-    finish_copy(cluster, kafka, lignum, mirror)
+    finish_copy(rig, kafka, lignum, mirror)
     assert_same("topics in Kafka", kafka.topics(), kafka_topics)
 
     counter.start(lignum, *login.java)

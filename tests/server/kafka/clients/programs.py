@@ -1,16 +1,13 @@
 """Kafka Connect, a schema registry and Kafka Streams keep their state through leader kills,
 compaction, and a restore into a new cluster."""
 
-import contextlib
-import http.client
 import json
-import os
 import subprocess
 import time
 
-from harness import Cluster
-from toolkit import (Client, Counter, assert_same, eventually, java, repeating, start_server,
-                     stop_server, write_properties)
+from tests.harness import JSON, call, free_port, output_of
+from tests.server.kafka.clients.toolkit import (Client, Counter, assert_same, eventually, java,
+                                                repeating, stop_server, write_properties)
 
 # By default, topics this small and this young are not compacted.
 EAGER_COMPACTION = {"min.compaction.lag.ms": "0", "max.compaction.lag.ms": "5000",
@@ -21,24 +18,19 @@ COMPACTION_SECONDS = 120
 class RestServer:
     """A program with a REST interface. Requests are repeated until they succeed."""
 
-    def __init__(self, rig, port):
+    def __init__(self, rig):
         self.rig = rig
-        self.port = port
+        self.port = free_port()
         self.changes = 0
 
     def request(self, method, path, body):
         if self.process.poll() is not None:
             raise subprocess.SubprocessError(f"{self.name} ended by itself; see {self.name}.log")
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 100)) as server:
-            server.request(method, path, body and json.dumps(body),
-                           {"Content-Type": "application/json"})
-            reply = server.getresponse()
-            text = reply.read()
+        reply = call(f"http://127.0.0.1:{self.port}{path}", body, JSON, method=method, timeout=100)
         # An earlier attempt may have deleted it.
         if (method, reply.status) == ("DELETE", 404):
             return None
-        assert reply.status < 300, f"{reply.status} {text[:300]}"
-        return json.loads(text or "null")
+        return json.loads(reply.ok().body or "null")
 
     def call(self, method, path, body=None):
         return eventually(f"reply to {method} {path}", lambda: self.request(method, path, body))
@@ -53,8 +45,8 @@ class Connect(RestServer):
     name = "connect"
     topics = ["connect-configs", "connect-offsets", "connect-status"]
 
-    def __init__(self, rig, port):
-        super().__init__(rig, port)
+    def __init__(self, rig):
+        super().__init__(rig)
         self.input, self.output = rig.directory / "lines.in", rig.directory / "lines.out"
         self.input.touch()
         self.lines = 0
@@ -70,8 +62,9 @@ class Connect(RestServer):
             "status.storage.topic": "connect-status", "offset.flush.interval.ms": 1000,
             "key.converter": converter, "value.converter": converter,
             "listeners": f"http://127.0.0.1:{self.port}", "plugin.discovery": "service_load"})
-        self.process = start_server(self.rig, self.name, java(
-            self.rig, "org.apache.kafka.connect.cli.ConnectDistributed", settings))
+        self.process = self.rig.spawn(
+            *java(self.rig, "org.apache.kafka.connect.cli.ConnectDistributed", settings),
+            log="connect.log")
 
     def put(self, name, kind, **settings):
         self.connectors[name] = {"name": name, "connector.class": f"FileStream{kind}Connector",
@@ -130,17 +123,17 @@ class Karapace(RestServer):
     name = "karapace"
     topics = ["_schemas"]
 
-    def __init__(self, rig, port):
-        super().__init__(rig, port)
+    def __init__(self, rig):
+        super().__init__(rig)
         # The id and the schema of each version, by subject.
         self.subjects = {}
 
     def start(self, client):
         settings = {"bootstrap_uri": client.bootstrap, "host": "127.0.0.1", "port": self.port,
                     "karapace_registry": "true", "log_level": "WARNING"}
-        self.process = start_server(
-            self.rig, self.name, [self.rig.arguments.karapace, "-m", "karapace"],
-            env=os.environ | {f"KARAPACE_{key.upper()}": str(settings[key]) for key in settings})
+        self.process = self.rig.spawn(
+            self.rig.arguments.karapace, "-m", "karapace", log="karapace.log",
+            env={f"KARAPACE_{key.upper()}": str(settings[key]) for key in settings})
 
     def register(self, subject):
         """Adds a version with one more field."""
@@ -183,21 +176,20 @@ class Karapace(RestServer):
         assert self.call("GET", "/config/orders") == {"compatibilityLevel": self.compatibility}
 
 
-def kill_leaders(cluster, seconds):
+def kill_leaders(rig, seconds):
     """Kills the leader of each group in turn, including that of the cluster metadata."""
     start = time.monotonic()
     kills = 0
     while time.monotonic() < start + seconds:
-        cluster.wait_until_healthy()
-        groups = cluster.status()["groups"]
-        if not (leader := groups[(kills + 1) % len(groups)]["leader"]):
-            continue
-        cluster.kill(cluster.ports[leader - 1])
+        rig.wait_until_healthy()
+        node = rig.leader_of_group((kills + 1) % len(rig.status()["groups"]))
+        rig.kill(node)
         kills += 1
+        # Every ten seconds, a leader is down for three.
         time.sleep(3)
-        cluster.start(cluster.ports[leader - 1])
+        node.start()
         time.sleep(max(0, start + 10 * kills - time.monotonic()))
-    cluster.wait_until_healthy()
+    rig.wait_until_healthy()
     return kills
 
 
@@ -211,23 +203,21 @@ def assert_compacted(client, topic):
     return f"{kept} of {written} records remain"
 
 
-def replace_from_backup(cluster):
-    """Takes a backup, destroys the cluster, and returns a new one at the same addresses."""
-    rig = cluster.rig
+def replace_from_backup(rig):
+    """Takes a backup, destroys the cluster, and starts a new one at the same addresses."""
     backups = rig.directory / "backups"
     backups.mkdir()
-    cluster.logctl("backups", "create", backups)
-    cluster.logctl("backups", "verify", backups)
-    for port in cluster.ports:
-        cluster.kill(port)
-        (rig.directory / f"data-{port}").rename(rig.directory / f"lost-{port}")
-    first = cluster.ports[0]
-    done = subprocess.run(
-        [rig.arguments.bin / "logd", "restore", backups, "--data", rig.directory / f"data-{first}",
-         "--token-file", rig.directory / f"lost-{first}/token", "--old-cluster-is-gone"],
-        capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    return Cluster(rig, len(cluster.ports))
+    rig.logctl("backups", "create", backups)
+    rig.logctl("backups", "verify", backups)
+    for node in rig.nodes:
+        rig.kill(node)
+        node.data.rename(node.directory / "lost")
+    first = rig.nodes[0]
+    output_of(rig.run(first.program, "restore", backups, "--data", first.data, "--token-file",
+                      first.directory / "lost/token", "--old-cluster-is-gone"))
+    for node in rig.nodes:
+        node.start()
+    rig.wait_until_healthy()
 
 
 class Programs:
@@ -236,8 +226,8 @@ class Programs:
     def __init__(self, rig, client):
         self.client = client
         self.counter = Counter(rig, client)
-        self.connect = Connect(rig, rig.arguments.port + 3)
-        self.registry = rig.arguments.karapace and Karapace(rig, rig.arguments.port + 4)
+        self.connect = Connect(rig)
+        self.registry = rig.arguments.karapace and Karapace(rig)
         if not self.registry:
             print("SKIPPED the schema registry, which needs --karapace")
         self.servers = list(filter(None, [self.connect, self.registry]))
@@ -273,8 +263,8 @@ class Programs:
 
 
 def programs(rig):
-    cluster = Cluster(rig, 3)
-    client = Client(rig, cluster.bootstrap)
+    rig.start_nodes(3)
+    client = Client(rig, rig.bootstrap)
     running = Programs(rig, client)
     running.start()
     for server in running.servers:
@@ -286,7 +276,7 @@ def programs(rig):
         client.alter(topic, EAGER_COMPACTION)
 
     with repeating(running.send, 0.2), repeating(running.change, 3):
-        kills = kill_leaders(cluster, rig.arguments.seconds)
+        kills = kill_leaders(rig, rig.arguments.seconds)
         with rig.case("compaction during the kills"):
             changelog = client.read("counter-totals-changelog")
             assert all(len(each) <= each[-1].offset for each in changelog), "no offset is missing"
@@ -300,7 +290,7 @@ def programs(rig):
 
     topics = [*running.compacted_topics, "counter-windows-changelog"]
     before = {topic: (client.config(topic), client.table(topic)) for topic in topics}
-    cluster = replace_from_backup(cluster)
+    replace_from_backup(rig)
     for topic, (config, table) in before.items():
         assert_same(f"restored settings of {topic}", client.config(topic), config)
         assert_same(f"restored {topic}", client.table(topic), table)
@@ -314,4 +304,4 @@ def programs(rig):
     running.change()
     assert running.check("with new records and changes") == 0, "records were repeated"
     running.stop()
-    cluster.logctl("verify", "--cluster")
+    rig.logctl("verify", "--cluster")

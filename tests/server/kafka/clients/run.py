@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs real Kafka clients against real nodes. See README.md."""
 
 import argparse
@@ -7,18 +6,10 @@ import shutil
 import sys
 import tempfile
 
-sys.dont_write_bytecode = True
-
-import basics
-import compaction
-import consumer_protocol
-import erasing
-import faults
-import growing
-import migration
-import programs
-import usage
-from harness import CLIENTS, HERE, Rig
+from tests.harness import ROOT
+from tests.server.kafka.clients import (basics, compaction, consumer_protocol, erasing, faults,
+                                        growing, migration, programs, usage)
+from tests.server.kafka.clients.rig import CLIENTS, HERE, Rig
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
     basics.one_node, basics.three_nodes, basics.five_nodes, faults.leader_kills,
@@ -36,12 +27,12 @@ def parse_arguments():
     parser.add_argument("bin", type=absolute, help="directory with logd, logctl and jepsen")
     parser.add_argument("scenarios", nargs="*", metavar="scenario",
                         help=f"default: all of {', '.join(SCENARIOS)}")
-    parser.add_argument("--clients", type=absolute, default=HERE.parents[3] / "build/kafka-clients",
+    parser.add_argument("--clients", type=absolute, default=ROOT / "build/kafka-clients",
                         help="directory that install.sh has filled")
     parser.add_argument("--only", action="append", choices=CLIENTS, help="run only this client")
-    parser.add_argument("--port", type=int, default=7900, help="the first of eight ports")
     parser.add_argument("--seconds", type=int, default=60, help="how long `programs` kills leaders")
-    parser.add_argument("--karapace", metavar="PYTHON",
+    parser.add_argument("--karapace", type=lambda path: pathlib.Path(path).absolute(),
+                        metavar="PYTHON",
                         help="for `programs`: a Python interpreter that has Karapace installed")
     parser.add_argument("--keep", action="store_true", help="keep logs and data after a success")
     arguments = parser.parse_args()

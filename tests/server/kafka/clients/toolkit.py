@@ -11,7 +11,8 @@ import subprocess
 import threading
 import time
 
-from harness import HERE
+from tests.harness import wait_until
+from tests.server.kafka.clients.rig import HERE
 
 # A JVM takes a minute to start on a busy machine.
 PATIENCE = 240
@@ -23,13 +24,15 @@ Record = collections.namedtuple("Record", "offset key value timestamp headers")
 
 def eventually(what, attempt, seconds=PATIENCE):
     """Repeats `attempt` until it raises no AssertionError or OSError, and returns its result."""
-    deadline = time.monotonic() + seconds
-    while True:
+    errors = []
+
+    def result():
         try:
-            return attempt()
+            return [attempt()]
         except (AssertionError, OSError) as error:
-            assert time.monotonic() < deadline, f"no {what} after {seconds} s: {error}"
-        time.sleep(1)
+            errors.append(str(error))
+            return None
+    return wait_until(result, lambda: f"{what}: {errors[-1]}", seconds)[0]
 
 
 def assert_same(what, actual, expected):
@@ -67,11 +70,6 @@ def java(rig, *command):
     return rig.java("programs", "-Xmx400m", f"-Djava.io.tmpdir={rig.directory}",
                     "-Dorg.slf4j.simpleLogger.showDateTime=true",
                     "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS", *command)
-
-
-def start_server(rig, name, command, **settings):
-    with open(rig.directory / f"{name}.log", "a") as log:
-        return rig.start(name, command, stdout=log, **settings)
 
 
 def stop_server(process):
@@ -202,8 +200,8 @@ class Counter:
         self.client = client
         self.producer = client.producer()
         self.handled = collections.Counter()
-        self.process = self.rig.start(
-            "streams", java(self.rig, "Counter", client.bootstrap, state, *settings),
+        self.process = self.rig.spawn(
+            *java(self.rig, "Counter", client.bootstrap, state, *settings), log="streams.log",
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def stop(self):

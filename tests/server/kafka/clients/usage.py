@@ -7,10 +7,10 @@ import re
 import socket
 import subprocess
 import threading
-import time
 
-from basics import check_read, write
-from harness import CLIENTS, MAIN_CLIENTS, Cluster, wait_for
+from tests.harness import wait_until
+from tests.server.kafka.clients.basics import check_read, write
+from tests.server.kafka.clients.rig import CLIENTS, MAIN_CLIENTS
 
 TOOLS = {"topics": "org.apache.kafka.tools.TopicCommand",
          "configs": "org.apache.kafka.tools.ConfigCommand",
@@ -27,13 +27,12 @@ action(type="omkafka" broker="{broker}" topic="syslog" partitions.auto="on")
 
 
 def tools(rig):
-    cluster = Cluster(rig, 3)
+    rig.start_nodes(3)
 
     def tool(line, expected):
         name, *words = line.split()
-        done = subprocess.run(
-            rig.java("java-4.4.0", TOOLS[name], "--bootstrap-server", cluster.bootstrap, *words),
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=90)
+        done = rig.run(*rig.java("java-4.4.0", TOOLS[name]), "--bootstrap-server", rig.bootstrap,
+                       *words, stderr=subprocess.STDOUT, timeout=90)
         shown = re.sub(r"(?m)^(SLF4J|\tat ).*\n", "", done.stdout)
         print(f"$ kafka-{line}\n{shown.strip()}")
         with rig.case(line):
@@ -43,18 +42,18 @@ def tools(rig):
     tool("topics --list", "^t\n$")
     tool("topics --alter --topic t --partitions 1", "must be larger")
     tool("configs --alter --topic t --add-config retention.ms=3600000", "Completed")
-    assert cluster.json("streams", "describe", "t")[0]["retention_ms"] == 3600000
+    assert rig.logctl_json("streams", "describe", "t")[0]["retention_ms"] == 3600000
     tool("configs --describe --topic t", "retention.ms=3600000")
     tool("topics --describe --topic t", "PartitionCount: 2")
-    keys = list(write(cluster, "franz-go", "t", [(f"k{i}", "none") for i in range(40)]))
-    member = cluster.driver("franz-go", "consume", topic="t", group="g", commit="sync")
+    keys = list(write(rig, "franz-go", "t", [(f"k{i}", "none") for i in range(40)]))
+    member = rig.driver("franz-go", "consume", topic="t", group="g", commit="sync")
     check_read([member], keys)
     tool("consumer-groups --list", "^g\n$")
     tool("consumer-groups --describe --group g", r"g +t +1 +(\d+) +\1 +0 +\S+ +\S*127.0.0.1")
     tool("consumer-groups --delete --group g", "GroupNotEmpty")
     member.finish()
     tool("consumer-groups --reset-offsets --group g --topic t --to-earliest --execute", "t +1 +0")
-    member = cluster.driver("franz-go", "consume", topic="t", group="g", protocol="consumer")
+    member = rig.driver("franz-go", "consume", topic="t", group="g", protocol="consumer")
     check_read([member], keys)
     tool("consumer-groups --list --type", "g +Consumer")
     tool("consumer-groups --describe --group g --members --verbose", r"t:0,1 +\d+ +t:0,1")
@@ -66,35 +65,35 @@ def tools(rig):
     tool(f"delete-records --offset-json-file {offsets}", "low_watermark: 5")
     tool("get-offsets --topic t --time earliest", "t:0:5")
     tool("topics --delete --topic t", "^$")
-    assert "t" not in cluster.logctl("streams", "ls").split()
+    assert "t" not in rig.logctl("streams", "ls").split()
 
 
 def rsyslog(rig):
-    cluster = Cluster(rig, 3)
+    rig.start_nodes(3)
     lines = [f"line {i}" for i in range(1000)]
     (rig.directory / "lines").write_text("\n".join(lines) + "\n")
     settings = rig.directory / "rsyslog.conf"
     settings.write_text(
-        RSYSLOG.format(directory=rig.directory, broker=f"127.0.0.1:{cluster.ports[0]}"))
-    rig.start("rsyslogd", ["rsyslogd", "-n", "-iNONE", "-f", settings], cwd=rig.directory)
+        RSYSLOG.format(directory=rig.directory, broker=rig.nodes[0].endpoint))
+    rig.spawn("rsyslogd", "-n", "-iNONE", "-f", settings, log="rsyslogd.log")
 
     def stored():
-        return re.findall(r"line \d+", cluster.logctl("read", "syslog", "-o", "cat", check=False))
+        return re.findall(r"line \d+", rig.run_logctl("read", "syslog", "-o", "cat").stdout)
 
-    wait_for("lines", lambda: sorted(stored()) == sorted(lines))
+    wait_until(lambda: sorted(stored()) == sorted(lines), "lines")
     print(f"ok: {len(lines)} lines")
 
 
-def first_complaint(cluster, client, operation, value=None, **options):
+def first_complaint(rig, client, operation, value=None, **options):
     """Runs a driver that is expected to fail."""
-    driver = cluster.driver(client, operation, **options)
+    driver = rig.driver(client, operation, **options)
     if operation == "produce":
         with contextlib.suppress(BrokenPipeError):
             driver.send("k", value=value)
             driver.process.stdin.close()
-    deadline = time.monotonic() + 20
-    while driver.reader.is_alive() and not driver.complaints() and time.monotonic() < deadline:
-        time.sleep(0.1)
+    # Some clients never complain.
+    with contextlib.suppress(AssertionError):
+        wait_until(lambda: driver.complaints() or not driver.reader.is_alive(), seconds=20)
     driver.kill()
     if driver.said("ack") or driver.said("record"):
         return "IT WORKS"
@@ -125,24 +124,24 @@ def eavesdropper(port):
         yield f"127.0.0.1:{listener.getsockname()[1]}", heard
 
 
-def check_login(cluster, client, login):
-    keys = list(write(cluster, client, f"app-{client}", [("k", "gzip")], **login))
-    member = cluster.driver(client, "consume", topic=f"app-{client}", group=f"app-{client}",
-                            **login)
+def check_login(rig, client, login):
+    keys = list(write(rig, client, f"app-{client}", [("k", "gzip")], **login))
+    member = rig.driver(client, "consume", topic=f"app-{client}", group=f"app-{client}",
+                        **login)
     check_read([member], keys)
     member.finish()
 
     def writing(topic="app-refused", **options):
-        return first_complaint(cluster, client, "produce", topic=topic, **options)
+        return first_complaint(rig, client, "produce", topic=topic, **options)
 
-    with eavesdropper(cluster.ports[0]) as (address, heard):
+    with eavesdropper(rig.nodes[0].port) as (address, heard):
         in_clear = writing(bootstrap=address, user=login["user"], key=login["key"])
     seen = {"SASL_PLAINTEXT": in_clear,
             "wrong key": writing(**login | {"key": "lgn_wrong"}),
             "no login": writing(),
             "no permission to write": writing("other", **login),
             "no permission on the group": first_complaint(
-                cluster, client, "consume", topic=f"app-{client}", group="other", **login)}
+                rig, client, "consume", topic=f"app-{client}", group="other", **login)}
     print(f"{client} writes and reads with a login",
           *(f"  {case}: {message}" for case, message in seen.items()), sep="\n")
     assert "IT WORKS" not in seen.values()
@@ -150,17 +149,14 @@ def check_login(cluster, client, login):
 
 
 def logins(rig):
-    cluster = Cluster(rig, 3)
-    cluster.logctl("users", "add", "ada", "--admin")
-    line = cluster.logctl("users", "add", "app", "--write", "app-*", "--read", "app-*",
-                          "--group", "app-*")
-    authority = rig.directory / "ca.pem"
-    authority.write_text(cluster.logctl("cluster", "certificate"))
-    login = {"user": "app", "key": re.search(r"app:(.*)@", line)[1], "ca": authority}
+    rig.start_nodes(3)
+    rig.add_admin()
+    user = rig.add_user("app", "--write", "app-*", "--read", "app-*", "--group", "app-*")
+    login = {"user": user.name, "key": user.key, "ca": rig.ca_file()}
 
     def check(client):
         with rig.case(client):
-            check_login(cluster, client, login)
+            check_login(rig, client, login)
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(check, rig.chosen(CLIENTS)))
@@ -168,14 +164,15 @@ def logins(rig):
 
 def messages(rig):
     """Prints what users see of the features that Lignum lacks."""
-    cluster = Cluster(rig, 1)
-    write(cluster, "franz-go", "t", [("k", "none")])
+    rig.start_nodes(1)
+    write(rig, "franz-go", "t", [("k", "none")])
     cases = {"transactions": {"operation": "produce", "transaction": "x"},
-             "compaction, which must cause no error": {"operation": "compact", "topic": "compacted"},
+             "compaction, which must cause no error": {"operation": "compact",
+                                                       "topic": "compacted"},
              "2 MiB": {"operation": "produce", "value": "x" * (2 << 20)},
              "2 MiB, the client's limit raised":
                  {"operation": "produce", "value": "x" * (2 << 20), "large": "true"}}
     for name, case in cases.items():
         print(name)
         for client in rig.chosen(MAIN_CLIENTS):
-            print(f"  {client}: {first_complaint(cluster, client, **{'topic': 't'} | case)}")
+            print(f"  {client}: {first_complaint(rig, client, **{'topic': 't'} | case)}")

@@ -23,7 +23,8 @@ def say(*words):
 
 
 def show_record(partition, offset, key, headers, value):
-    say("record", partition, offset, key or "-", dict(headers or ()).get("level", "-"), value or "-")
+    say("record", partition, offset, key or "-", dict(headers or ()).get("level", "-"),
+        value or "-")
 
 
 def records():

@@ -1,12 +1,13 @@
 """Starts and stops nodes and client drivers."""
 
 import contextlib
-import json
 import os
 import pathlib
 import subprocess
 import threading
 import time
+
+from tests.harness import Cluster, wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = ["java-4.4.0", "java-2.8.2", "franz-go", "sarama", "kafka-go", "confluent-kafka",
@@ -17,29 +18,47 @@ MAIN_CLIENTS = ["java-4.4.0", "confluent-kafka", "franz-go"]
 SHARDS = 4
 
 
-def wait_for(what, condition, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"no {what} after {seconds} s"
-        time.sleep(0.05)
-    return result
-
-
 def value_of(key):
     """Some clients do not compress what would not become smaller."""
     return key + "-" + "x" * 200
 
 
-class Rig(contextlib.ExitStack):
-    """The processes and files of one scenario. Leaving the `with` block kills the processes."""
+class Rig(Cluster):
+    """The nodes, drivers and files of one scenario. Its directory is kept."""
+
+    timeout = None
 
     def __init__(self, arguments, name):
-        super().__init__()
+        (arguments.work / name).mkdir(parents=True)
+        super().__init__(arguments.bin, directory=arguments.work / name)
         self.arguments = arguments
-        self.directory = arguments.work / name
-        self.directory.mkdir(parents=True)
         self.failures = 0
         self.started = 0
+
+    def start_nodes(self, count, *flags, groups=3):
+        for number in range(count):
+            self.start_node(*flags, *([] if number else ["--groups", groups]),
+                            env={"LOGD_LIMITS_MEMORY": None})
+        # The addresses that clients are given.
+        self.bootstrap = self.endpoint
+        self.wait_until_healthy()
+
+    def kill(self, node):
+        assert node.running, f"{node.name} ended by itself"
+        node.kill()
+
+    def wait_until_healthy(self):
+        def is_healthy():
+            status = self.status()
+            return len(status.get("nodes", [])) == len(self.nodes) and all(
+                group["leader"] and min(group["reachable_voters"], group["voter_count"]) >= replicas
+                for group in status["groups"])
+
+        replicas = min(len(self.nodes), 3)
+        wait_until(is_healthy, "healthy cluster")
+
+    def driver(self, client, operation, **options):
+        return Driver(self, client, operation, {"bootstrap": self.bootstrap} | options)
 
     def chosen(self, clients):
         return [each for each in clients if each in (self.arguments.only or CLIENTS)]
@@ -52,13 +71,6 @@ class Rig(contextlib.ExitStack):
         except (AssertionError, OSError, subprocess.SubprocessError) as error:
             self.failures += 1
             print(f"FAILED {name}: {error!r}"[:1000])
-
-    def start(self, log, command, **settings):
-        with open(self.directory / f"{log}.log", "a") as errors:
-            process = subprocess.Popen(command, stderr=errors, text=True, **settings)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
 
     def java(self, version, *command):
         installed = self.arguments.clients
@@ -78,63 +90,6 @@ class Rig(contextlib.ExitStack):
         return [installed / "venv/bin/python", HERE / "python/driver.py"]
 
 
-class Cluster:
-    def __init__(self, rig, size, groups=3, flags=lambda port: ()):
-        self.rig = rig
-        self.flags = flags
-        self.groups = groups
-        self.ports = [rig.arguments.port + i for i in range(size)]
-        self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        self.token = rig.directory / f"data-{self.ports[0]}/token"
-        self.nodes = {}
-        for port in self.ports:
-            self.start(port)
-            wait_for("node", lambda: self.status()["nodes"][-1]["address"].endswith(str(port)))
-        self.wait_until_healthy()
-
-    def start(self, port):
-        first = self.ports[0]
-        joining = ["--join", f"127.0.0.1:{first}", "--token-file", self.token]
-        ready = self.rig.directory / f"port-{port}"
-        ready.unlink(missing_ok=True)
-        self.nodes[port] = self.rig.start(f"logd-{port}", [
-            self.rig.arguments.bin / "logd", "--listen", f"127.0.0.1:{port}", "--port-file", ready,
-            "--data", self.rig.directory / f"data-{port}", *self.flags(port),
-            *(["--groups", str(self.groups)] if port == first else joining)])
-        wait_for("ready node", ready.exists)
-
-    def kill(self, port):
-        assert self.nodes[port].poll() is None, f"the node at {port} ended by itself"
-        self.nodes[port].kill()
-        self.nodes[port].wait()
-
-    def logctl(self, *words, check=True):
-        done = subprocess.run([self.rig.arguments.bin / "logctl", "--endpoints", self.bootstrap,
-                               "--token-file", self.token, *words], capture_output=True, text=True)
-        assert done.returncode == 0 or not check, done.stderr
-        return done.stdout
-
-    def json(self, *words):
-        return [json.loads(line) for line in self.logctl(*words, "-o", "json").splitlines()]
-
-    def status(self):
-        return json.loads(self.logctl("cluster", "status", "-o", "json", check=False))
-
-    def wait_until_healthy(self):
-        replicas = min(len(self.ports), 3)
-        wait_for("healthy cluster", lambda: all(
-            group["leader"] and group["reachable_voters"] >= replicas and group["voter_count"] >= replicas
-            for group in self.status()["groups"]))
-
-    def leader_port(self, topic, shard):
-        group = self.json("streams", "describe", topic)[0]["shards"][shard]["group"]
-        node = wait_for("leader", lambda: self.status()["groups"][group]["leader"])
-        return self.ports[node - 1]
-
-    def driver(self, client, operation, **options):
-        return Driver(self.rig, client, operation, {"bootstrap": self.bootstrap} | options)
-
-
 class Driver:
     """One running driver. `lines` has the time and the words of each line that it printed."""
 
@@ -143,9 +98,9 @@ class Driver:
         self.name = f"{rig.started}-{client}-{operation}"
         self.lines = []
         self.sent = {}
-        self.process = rig.start(
-            self.name,
-            [*rig.driver_command(client), client, operation, *(f"{k}={v}" for k, v in options.items())],
+        self.process = rig.spawn(
+            *rig.driver_command(client), client, operation,
+            *(f"{k}={v}" for k, v in options.items()), log=f"{self.name}.log",
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, process_group=0)
         rig.callback(self.kill)
         self.reader = threading.Thread(
