@@ -76,9 +76,9 @@ def patch_source(source, patches, errors):
     edits = []
     for patch in patches:
         find = [token[0] for token in tokenize(patch.find)]
-        matches = [i for i in range(len(texts)) if texts[i : i + len(find)] == find]
+        matches = [i for i in range(len(texts)) if texts[i:i + len(find)] == find]
         if len(matches) == 1:
-            matched = tokens[matches[0] : matches[0] + len(find)]
+            matched = tokens[matches[0]:matches[0] + len(find)]
             edits.append((matched[0].start(), matched[-1].end(), patch))
         else:
             errors.append(f"{patch.origin}: {len(matches)} matches in {patch.path}, expected 1")

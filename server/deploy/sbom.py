@@ -29,8 +29,9 @@ def library(source, version):
 
 
 def program(path):
+    digest = hashlib.sha256(path.read_bytes()).hexdigest()
     return {"type": "file", "bom-ref": path.name, "name": path.name,
-            "hashes": [{"alg": "SHA-256", "content": hashlib.sha256(path.read_bytes()).hexdigest()}]}
+            "hashes": [{"alg": "SHA-256", "content": digest}]}
 
 
 def document(version, programs, libraries):
@@ -46,8 +47,8 @@ def document(version, programs, libraries):
                          {"ref": "debian", "dependsOn": [each["bom-ref"] for each in libraries]}],
     }
     serial = uuid.uuid5(uuid.NAMESPACE_OID, json.dumps(contents))
-    return {"bomFormat": "CycloneDX", "specVersion": "1.5", "serialNumber": serial.urn, "version": 1,
-            **contents}
+    return {"bomFormat": "CycloneDX", "specVersion": "1.5", "serialNumber": serial.urn,
+            "version": 1, **contents}
 
 
 def main():

@@ -41,6 +41,6 @@ find_program(PYTHON3 python3)
 if(PYTHON3)
   add_test(NAME Tidy.MutantPatchesApply
     COMMAND ${PYTHON3} ${PROJECT_SOURCE_DIR}/jepsen/mutants/apply.py --check)
-  add_test(NAME Tidy.WebUiImports COMMAND ${PYTHON3} -B ${CMAKE_CURRENT_SOURCE_DIR}/ui_imports.py)
+  lignum_python_test(Tidy.WebUiImports FILE ui_imports_test.py)
   set_tests_properties(Tidy.MutantPatchesApply Tidy.WebUiImports PROPERTIES LABELS tidy)
 endif()

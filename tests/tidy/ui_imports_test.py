@@ -1,21 +1,18 @@
-#!/usr/bin/env -S python3 -B
 """Checks the imports of the web UI's modules against docs/design/0044-console.md."""
 
 import graphlib
-import pathlib
 import posixpath
 import re
-import unittest
 
-UI = pathlib.Path(__file__).resolve().parents[2] / "server/http/ui"
+from tests.harness import ROOT
+
+UI = ROOT / "server/http/ui"
+MODULES = {str(path.relative_to(UI)): path.read_text() for path in UI.glob("*/*.js")}
 # What a module, or else its directory, may import besides lib/.
 ALLOWED = {
-    "lib": (),
-    "app": ("app/",),
-    "views": ("views/",),
-    "model": ("model/",),
-    "search": ("model/", "search/parts.js"),
-    "search/search.js": ("model/", "search/"),
+    "lib": (), "app": ("app/",),
+    "views": ("views/",), "model": ("model/",),
+    "search": ("model/", "search/parts.js"), "search/search.js": ("model/", "search/"),
 }
 
 
@@ -38,18 +35,13 @@ def findings_in(modules):
     return findings
 
 
-class Imports(unittest.TestCase):
-    modules = {str(path.relative_to(UI)): path.read_text() for path in UI.glob("*/*.js")}
-
-    def test_modules_follow_the_rules(self):
-        self.assertEqual(findings_in(self.modules), [])
-
-    def test_violations_are_found(self):
-        for name, text, finding in [("model/state.js", "import {\n  go,\n} from './actions.js';", "import cycle"),
-                                    ("search/list.js", "import './chart.js';", "cannot import"),
-                                    ("model/rows.js", "$('list').focus();", "uses an element")]:
-            self.assertIn(finding, "".join(findings_in(self.modules | {name: text})))
+def test_modules_follow_the_rules():
+    assert findings_in(MODULES) == []
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_violations_are_found():
+    for name, text, finding in [("model/state.js", "import {\n  go,\n} from './actions.js';",
+                                 "import cycle"),
+                                ("search/list.js", "import './chart.js';", "cannot import"),
+                                ("model/rows.js", "$('list').focus();", "uses an element")]:
+        assert finding in "".join(findings_in(MODULES | {name: text}))
