@@ -18,6 +18,8 @@ from tests.compatibility.builds import (FOLLOWED_FILE, GOLDEN, PATIENCE, MixedCl
 from tests.harness import json_lines, output_of, run, wait_until
 
 ARCHIVES = sorted(pathlib.Path(os.environ.get("LIGNUM_GOLDEN", GOLDEN)).glob("*/*.tar.xz"))
+# The nodes were recorded at another address, so they do not own the tier until they claim it.
+CLAIM = "--claim", "--yes"
 # libfaketime would also shift the absolute deadlines of Asio's monotonic timerfd, and so stall
 # reactors.
 EARLIER_CLOCK = """
@@ -272,7 +274,7 @@ def test_tier_survives_new_backups_and_expiry(golden):
     for path in tier.glob("*/data/*"):
         os.utime(path, (1, 1))
     golden.start_nodes()
-    done = golden.run_logctl("backups", "create", tier, "--retention", "1ms")
+    done = golden.run_logctl("backups", "create", tier, "--retention", "1ms", *CLAIM)
     output_of(done)
     assert re.search(r"deleted \d+ old backup", done.stderr)
     golden.logctl("backups", "verify", tier)
@@ -281,7 +283,16 @@ def test_tier_survives_new_backups_and_expiry(golden):
 
 @since_1_1
 def test_retention_marker_stops_the_default_expiry(golden):
-    golden.start(3, "--backup-url", golden.directory / "tier", "--backup-interval", "3s")
+    tier = golden.directory / "tier"
+    # Without logd.toml, the retention has its default.
+    golden.start(3, "--backup-url", tier, "--backup-interval", "36500d")
+    golden.logctl("backups", "create", tier, *CLAIM)
+    for node in golden.nodes:
+        node.stop()
+    for node in golden.nodes:
+        node.flags = ["--backup-url", tier, "--backup-interval", "3s"]
+        node.start()
+    golden.wait_until_ready()
     wait_until(lambda: any("was last set to forever" in node.log() for node in golden.nodes),
                "a node declines to expire backups", PATIENCE)
 
