@@ -3,20 +3,30 @@
 import datetime
 import http.client
 import http.server
-import json
-import pathlib
+import os
 import re
-import subprocess
-import sys
-import threading
 import time
 
-sys.path.append(str(pathlib.Path(__file__).parents[2] / "server/http"))
-from node import Node  # noqa: E402
-from http_case import wait_until  # noqa: E402
+from tests.harness import json_lines, output_of, run, wait_until
+from tests.harness.s3 import KEY, SECRET
 
-LOCK_RULE = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
-             "<Mode>COMPLIANCE</Mode><Days>{}</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
+LOCK_RULE = ("<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"
+             "<DefaultRetention><Mode>COMPLIANCE</Mode><Days>{}</Days></DefaultRetention></Rule>"
+             "</ObjectLockConfiguration>")
+
+
+def expect(cluster, port, command, code, *texts, **variables):
+    """Runs one of our programs as an administrator of the store at `port`. Returns all output."""
+    env = {name: None for name in os.environ if name.startswith("AWS_")} | {
+        "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "no_proxy": "*",
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
+        "LIGNUM_BACKUP_ENV": cluster.directory / "backup.env"}
+    done = cluster.run(cluster.programs / command[0], *command[1:], env=env | variables,
+                       timeout=280)
+    said = done.stdout + done.stderr
+    assert done.returncode == code and all(text in said for text in texts), (command, texts, said)
+    assert SECRET not in said
+    return said
 
 
 class AmazonProxy(http.server.BaseHTTPRequestHandler):
@@ -36,7 +46,8 @@ class AmazonProxy(http.server.BaseHTTPRequestHandler):
         if self.denied and self.denied in query:
             return 403, [], b"<Error><Code>AccessDenied</Code></Error>"
         if query == "lifecycle=":
-            return 200, [], f"<LifecycleConfiguration>{self.rules}</LifecycleConfiguration>".encode()
+            rules = f"<LifecycleConfiguration>{self.rules}</LifecycleConfiguration>"
+            return 200, [], rules.encode()
         if self.command == "GET" and path in self.archived:
             return 403, [], b"<Error><Code>InvalidObjectState</Code></Error>"
         if self.command == "PUT" and "Content-MD5" not in self.headers:
@@ -50,13 +61,15 @@ class AmazonProxy(http.server.BaseHTTPRequestHandler):
         store.close()
         for each in self.archived if "prefix=" in query else []:
             key = each.split("/", 2)[2].encode()
-            data = re.sub(b"(<Key>%b</Key>.*?<StorageClass>)\\w+" % key, rb"\1GLACIER", data, count=1)
+            data = re.sub(b"(<Key>%b</Key>.*?<StorageClass>)\\w+" % key, rb"\1GLACIER", data,
+                          count=1)
         return reply.status, reply.getheaders(), data
 
     def do_GET(self):  # noqa: N802
         status, headers, data = self.forward()
         self.send_response_only(status)
-        headers = {name.lower(): value for name, value in headers if name.lower() != "transfer-encoding"}
+        headers = {name.lower(): value
+                   for name, value in headers if name.lower() != "transfer-encoding"}
         if self.command != "HEAD":
             headers["content-length"] = len(data)
         for name, value in headers.items():
@@ -68,64 +81,50 @@ class AmazonProxy(http.server.BaseHTTPRequestHandler):
 
 
 class Policies:
-    """`expect` and `findings` are those of s3_test.py; `environment` has the key of an administrator."""
+    """A node, and its backups in the store at `port`. Each check builds on those before it."""
 
-    def __init__(self, programs, directory, port, environment, expect, findings):
-        self.programs, self.directory, self.port, self.expect, self.findings = programs, directory, port, expect, findings
+    def __init__(self, cluster, port):
+        self.cluster, self.port, self.records = cluster, port, 0
         AmazonProxy.target = port
-        proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), AmazonProxy)
-        threading.Thread(target=proxy.serve_forever, daemon=True).start()
-        self.environment = environment | {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{proxy.server_port}"}
-        self.node = None
-        self.records = 0
-
-    def run(self):
-        self.node = Node(self.programs, self.directory, ["--groups", "2"])
-        try:
-            self.s3("PUT", "locked", "-H", "x-amz-bucket-object-lock-enabled: true")
-            self.check_locks()
-            self.check_attack()
-            self.check_lifecycle()
-        finally:
-            self.node.stop()
+        self.proxy = cluster.serve(http.server.ThreadingHTTPServer(("127.0.0.1", 0), AmazonProxy))
+        self.node = cluster.start_node("--groups", "2")
 
     def s3(self, method, path, *more):
-        user = f"{self.environment['AWS_ACCESS_KEY_ID']}:{self.environment['AWS_SECRET_ACCESS_KEY']}"
-        return subprocess.run(
-            ["curl", "-sf", "--noproxy", "*", "-X", method, "--aws-sigv4", "aws:amz:us-east-1:s3", "--user", user,
-             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: application/octet-stream",
-             *more, f"http://127.0.0.1:{self.port}/{path}"], capture_output=True, text=True, check=True).stdout
+        return output_of(run(
+            "curl", "-sf", "--noproxy", "*", "-X", method, "--aws-sigv4", "aws:amz:us-east-1:s3",
+            "--user", f"{KEY}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+            "-H", "Content-Type: application/octet-stream", *more,
+            f"http://127.0.0.1:{self.port}/{path}"))
 
     def objects(self, bucket, prefix):
         """The paths of the current objects, the largest last."""
-        found = re.findall(r"<Key>(.*?)</Key>.*?<Size>(\d+)", self.s3("GET", f"{bucket}?list-type=2&prefix={prefix}"))
+        found = re.findall(r"<Key>(.*?)</Key>.*?<Size>(\d+)",
+                           self.s3("GET", f"{bucket}?list-type=2&prefix={prefix}"))
         return [f"{bucket}/{key}" for key, _ in sorted(found, key=lambda each: int(each[1]))]
 
     def locked_until(self, path):
         date = re.search(r"<RetainUntilDate>(.*?)<", self.s3("GET", path + "?retention="))[1]
         return datetime.datetime.fromisoformat(date).timestamp()
 
-    def check(self, is_so, what):
-        if not is_so:
-            self.findings.append(what)
-
     def backup(self, subcommand, url, code, *texts, more=()):
-        command = [self.programs / "logctl", "--endpoints", self.node.endpoint, "backups", subcommand, url, *more]
-        return self.expect(command, self.environment, code, *texts)
+        command = ["logctl", "--endpoints", self.node.endpoint, "backups", subcommand, url, *more]
+        return expect(self.cluster, self.proxy.server_port, command, code, *texts)
 
     def create(self, url, *texts, records=1, more=()):
         """Appends, and makes a backup. Without `texts` it must not warn."""
-        self.node.request("/v1/streams/app/records?key=a", "".join(f"{i} {time.time()}\n" for i in range(records)).encode())
+        lines = "".join(f"{i} {time.time()}\n" for i in range(records))
+        self.node.call("/v1/streams/app/records?key=a", lines).ok()
         self.records += records
         said = self.backup("create", url, 0, *texts, more=more)
-        self.check(texts or "warning" not in said, f"a backup warns: {said}")
+        assert texts or "warning" not in said, f"a backup warns: {said}"
 
     def restore(self, url, code, *texts, more=()):
-        data = self.directory / f"restored{time.monotonic_ns()}"
-        self.expect([self.programs / "logd", "restore", url, "--data", data, *more], self.environment, code, *texts)
+        data = self.cluster.directory / f"restored{time.monotonic_ns()}"
+        command = ["logd", "restore", url, "--data", data, *more]
+        expect(self.cluster, self.proxy.server_port, command, code, *texts)
 
     def listed(self, url):
-        return [json.loads(line) for line in self.backup("ls", url, 0, more=["-o", "json"]).splitlines()]
+        return json_lines(self.backup("ls", url, 0, more=["-o", "json"]))
 
     def check_locks(self):
         url = "s3://locked/l"
@@ -134,20 +133,25 @@ class Policies:
         reused = self.objects("locked", "l")[-1]
         # With a longer period, the first backup looks as if it had been made 29 days ago.
         self.s3("PUT", "locked?object-lock=", "--data", LOCK_RULE.format(30))
-        for denied, advice in ("retention=", "s3:PutObjectRetention"), ("object-lock=", "s3:GetBucketObjectLock"):
+        for denied, advice in [("retention=", "s3:PutObjectRetention"),
+                               ("object-lock=", "s3:GetBucketObjectLock")]:
             AmazonProxy.denied = denied
             self.create(url, advice)
-            self.check(self.listed(url)[0]["locked_until"] is None, "a backup claims a lock that it lacks")
+            assert self.listed(url)[0]["locked_until"] is None, \
+                "a backup claims a lock that it lacks"
         AmazonProxy.denied = None
         for extends in True, False:
             AmazonProxy.extended.clear()
             self.create(url)
-            self.check((f"/{reused}" in AmazonProxy.extended) == extends, f"extending an old lock is not {extends}")
+            assert (f"/{reused}" in AmazonProxy.extended) == extends, \
+                f"extending an old lock is not {extends}"
         # What remains without the objects whose locks end earlier must be a complete backup.
         objects = self.objects("locked", "l")
         until = self.locked_until(max(path for path in objects if "/backups/" in path))
-        self.check(0 <= self.locked_until(reused) - until < 4 * 86400, "an old object has the wrong lock")
-        AmazonProxy.archived = {f"/{path}" for path in objects if "/data/" in path and self.locked_until(path) < until}
+        assert 0 <= self.locked_until(reused) - until < 4 * 86400, \
+            "an old object has the wrong lock"
+        AmazonProxy.archived = {f"/{path}" for path in objects if "/data/" in path
+                                and self.locked_until(path) < until}
         self.restore(url, 0, f"restored {self.records:,} records")
         AmazonProxy.archived = set()
 
@@ -157,7 +161,8 @@ class Policies:
         old_enough = time.time() + 2
         wait_until(lambda: time.time() > old_enough, "the clock of the store")
         self.create(url, "deleted 5 old backups", more=["--retention", "1s"])
-        self.check([each["deleted"] for each in self.listed(url)] == [False] + [True] * 5, "expiry is not shown")
+        assert [each["deleted"] for each in self.listed(url)] == [False] + [True] * 5, \
+            "expiry is not shown"
         self.create(url)
         objects = self.objects("locked", "l")
         # Only the newest backup is deleted: an older one must not be restored instead.
@@ -185,13 +190,17 @@ class Policies:
         url = "s3://backups/aging"
 
         def rule(scope, action, status="Enabled"):
-            return f"<Rule><ID>r</ID><Status>{status}</Status><Filter>{scope}</Filter>{action}</Rule>"
-        expire, move = "<Expiration><Days>9</Days></Expiration>", "<Transition><StorageClass>{}</StorageClass></Transition>"
+            return (f"<Rule><ID>r</ID><Status>{status}</Status><Filter>{scope}</Filter>"
+                    f"{action}</Rule>")
+        expire = "<Expiration><Days>9</Days></Expiration>"
+        move = "<Transition><StorageClass>{}</StorageClass></Transition>"
         AmazonProxy.rules = (
-            rule("<Prefix>other</Prefix>", expire) + rule("", expire, "Disabled") + rule("", move.format("GLACIER_IR")) +
+            rule("<Prefix>other</Prefix>", expire) + rule("", expire, "Disabled") +
+            rule("", move.format("GLACIER_IR")) +
             rule("<Tag><Key>a</Key><Value>b</Value></Tag>", expire) +
-            rule("", "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
-                     "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"))
+            rule("", "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker>"
+                     "</Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>"
+                     "</NoncurrentVersionExpiration>"))
         self.create(url)
         bundle = self.objects("backups", "aging")[-1]
         AmazonProxy.rules = rule("<Prefix>ag</Prefix>", move.format("GLACIER"))

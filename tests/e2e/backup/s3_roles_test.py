@@ -1,28 +1,21 @@
-#!/usr/bin/env -S python3 -B
-"""IAM roles and virtual-hosted URLs, with one fake server for S3, STS, ECS and IMDSv2.
-
-    tests/e2e/backup/s3_roles_test.py build/dev/bin
-"""
+"""IAM roles and virtual-hosted URLs, with one fake server for S3, STS, ECS and IMDSv2."""
 
 import http.server
 import json
-import pathlib
-import subprocess
-import sys
-import tempfile
-import threading
+import os
 import time
-import unittest
 import urllib.parse
 
-LOGCTL = pathlib.Path(sys.argv.pop(1)).resolve() / "logctl"
+import pytest
+
 ROLES = "/latest/meta-data/iam/security-credentials/"
 EMPTY, DENIED, UNAVAILABLE = 3, 4, 5
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):  # noqa: N802
-        form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"] or 0)).decode())
+        length = int(self.headers["Content-Length"] or 0)
+        form = urllib.parse.parse_qs(self.rfile.read(length).decode())
         status, body = self.server.answer(self, form)
         self.send_response(status)
         self.send_header("Content-Length", len(body))
@@ -35,17 +28,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Roles(unittest.TestCase):
-    def setUp(self):
-        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
-        server.answer = self.answer
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        self.addCleanup(server.shutdown)
-        self.url = f"http://localhost:{server.server_port}"
-        self.token = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "token"
+class Aws(http.server.HTTPServer):
+    def __init__(self, cluster):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.cluster, self.url = cluster, f"http://localhost:{self.server_port}"
+        self.token = cluster.directory / "token"
         self.token.write_text("a+b &\n")
         self.file = self.token.with_name("backup.env")
-        self.web = {"AWS_WEB_IDENTITY_TOKEN_FILE": self.token, "AWS_ROLE_ARN": "arn:aws:iam::1:role/x"}
+        self.web = {"AWS_WEB_IDENTITY_TOKEN_FILE": self.token,
+                    "AWS_ROLE_ARN": "arn:aws:iam::1:role/x"}
         self.container = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": self.url + "/container",
                           "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.token}
         # The keys that were issued, that signed S3 requests, and that S3 refuses.
@@ -54,19 +45,22 @@ class Roles(unittest.TestCase):
         self.failures, self.failure_text = [], ""
         self.refusal = "ExpiredToken"
         self.lifetime = 3600
+        # The tests of expiry sleep in this function, so that a key ages while logctl runs.
         self.on_first_use = lambda: None
 
     def answer(self, request, form):
         headers, token = request.headers, self.token.read_text().strip()
         if "Credential=" in headers.get("Authorization", ""):
             return self.answer_s3(request)
-        if form.get("WebIdentityToken") == [token] and form["RoleArn"] == [self.web["AWS_ROLE_ARN"]]:
+        if form.get("WebIdentityToken") == [token] and form["RoleArn"] == [
+                self.web["AWS_ROLE_ARN"]]:
             return self.issue("web")
         if request.path == "/container" and headers["Authorization"] == token:
             return self.issue("container")
         if request.command == "PUT" and headers["X-aws-ec2-metadata-token-ttl-seconds"]:
             return 200, "session"
-        if headers["X-aws-ec2-metadata-token"] == "session" and request.path in (ROLES, ROLES + "x"):
+        has_session = headers["X-aws-ec2-metadata-token"] == "session"
+        if has_session and request.path in (ROLES, ROLES + "x"):
             return (200, "x") if request.path == ROLES else self.issue("instance")
         return 401, ""
 
@@ -76,7 +70,8 @@ class Roles(unittest.TestCase):
         self.used.append(key)
         if len(self.used) == 1:
             self.on_first_use()
-        if key in self.expired or (key in self.issued and request.headers["x-amz-security-token"] != key):
+        token = request.headers["x-amz-security-token"]
+        if key in self.expired or (key in self.issued and token != key):
             return 400, f"<Error><Code>{self.refusal}</Code></Error>"
         return 200, "<ListBucketResult/>"
 
@@ -90,101 +85,120 @@ class Roles(unittest.TestCase):
                   "Expiration": time.strftime("%FT%TZ", time.gmtime(time.time() + self.lifetime))}
         if source != "web":
             return 200, json.dumps(fields | {"Token": key})
-        body = "".join(f"<{name}>{value}</{name}>" for name, value in (fields | {"SessionToken": key}).items())
-        for name in ("Credentials", "AssumeRoleWithWebIdentityResult", "AssumeRoleWithWebIdentityResponse"):
+        body = "".join(f"<{name}>{value}</{name}>"
+                       for name, value in (fields | {"SessionToken": key}).items())
+        for name in ("Credentials", "AssumeRoleWithWebIdentityResult",
+                     "AssumeRoleWithWebIdentityResponse"):
             body = f"<{name}>{body}</{name}>"
         return 200, body
 
     def ls(self, code=EMPTY, text="there is no backup", **variables):
         """Returns the keys that signed requests, in order."""
         self.used = []
-        environment = {"AWS_ENDPOINT_URL": self.url, "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
-                       "LIGNUM_BACKUP_ENV": self.file, "HOME": self.file.parent}
-        done = subprocess.run([LOGCTL, "backups", "ls", "s3://bucket"], env=environment | variables,
-                              capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, code, done.stderr)
-        self.assertIn(text, done.stderr)
-        self.assertNotIn("s3cret", done.stderr)
+        env = dict.fromkeys(os.environ) | {
+            "AWS_ENDPOINT_URL": self.url, "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
+            "LIGNUM_BACKUP_ENV": self.file, "HOME": self.file.parent}
+        done = self.cluster.run(self.cluster.programs / "logctl", "backups", "ls", "s3://bucket",
+                                env=env | variables)
+        assert done.returncode == code, done.stderr
+        assert text in done.stderr
+        assert "s3cret" not in done.stderr
         return list(dict.fromkeys(self.used))
 
-    def test_first_configured_source_is_used(self):
-        self.assertEqual(self.ls(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="s3cret", **self.web), ["key"])
-        self.assertEqual(self.ls(**self.web, **self.container), ["web0"])
-        self.assertEqual(self.ls(**self.container), ["container1"])
-        self.assertEqual(self.ls(), ["instance2"])
 
-    def test_failed_source_has_no_fallback(self):
-        self.ls(DENIED, "set both", AWS_ACCESS_KEY_ID="key")
-        self.ls(DENIED, "AWS_WEB_IDENTITY_TOKEN_FILE", AWS_ROLE_ARN="x")
-        self.ls(DENIED, "AWS_ROLE_ARN", AWS_WEB_IDENTITY_TOKEN_FILE=self.token)
-        self.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_DISABLED="True")
-        self.ls(DENIED, "AWS_PROFILE", AWS_PROFILE="other")
-        self.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_SERVICE_ENDPOINT="http://127.0.0.1:1")
-        for source in (self.web, self.container, {}):
-            self.failures = [404]
-            self.ls(DENIED, "HTTP status 404", **source)
-        self.assertEqual(self.issued, [])
-
-    def test_container_token_is_not_sent_in_plain_text_to_other_hosts(self):
-        for url in ("http://192.0.2.1/", "http://127.0.0.1.example/", "http://localhost:1@192.0.2.1/", "file:///x"):
-            self.ls(DENIED, "loopback", AWS_CONTAINER_CREDENTIALS_FULL_URI=url)
-        self.ls(DENIED, "line break", AWS_CONTAINER_CREDENTIALS_FULL_URI="http://127.0.0.2:1",
-                AWS_CONTAINER_AUTHORIZATION_TOKEN="a\r\nHost: b")
-
-    def test_reason_of_the_source_is_shown(self):
-        self.failures, self.failure_text = [400], '{"code": "InvalidIdInRequest", "message": "no such task"}'
-        self.ls(DENIED, "no such task", **self.container)
-        self.failures, self.failure_text = [200] * 9, '{"Code": "Refused", "Message": "cannot assume"}'
-        self.ls(UNAVAILABLE, "cannot assume")
-
-    def test_expired_key_is_used_until_it_is_refused_with_any_code(self):
-        self.lifetime = -60
-        self.on_first_use = lambda: time.sleep(1.1)
-        self.assertEqual(self.ls(), ["instance0"])
-        self.expired, self.refusal = ["instance1"], "AccessDenied"
-        self.assertEqual(self.ls(), ["instance1", "instance2"])
-
-    def test_busy_source_is_asked_again(self):
-        self.failures = [503, 429]
-        self.ls()
-        self.failures = [400]
-        self.failure_text = "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>"
-        self.ls(**self.web)
-        self.failures = [503] * 9
-        self.ls(UNAVAILABLE, "the container endpoint", **self.container)
-
-    def test_refused_key_is_replaced_once_with_the_new_token(self):
-        self.expired = ["web0", "web2", "web3"]
-        self.assertEqual(self.ls(**self.web), ["web0", "web1"])
-        self.assertEqual(self.ls(DENIED, "ExpiredToken", **self.web), ["web2", "web3"])
-
-    def test_refused_key_is_read_from_the_file_again(self):
-        self.file.touch(0o600)
-        self.file.write_text("AWS_ACCESS_KEY_ID=old\nAWS_SECRET_ACCESS_KEY=s3cret\n")
-        self.expired = ["old"]
-        self.on_first_use = lambda: self.file.write_text(self.file.read_text().replace("old", "new"))
-        self.assertEqual(self.ls(), ["old", "new"])
-
-    def test_key_is_renewed_before_it_is_refused(self):
-        self.lifetime = 6
-        self.on_first_use = lambda: time.sleep(3.1)
-        self.assertEqual(self.ls()[:2], ["instance0", "instance1"])
-
-    def test_key_remains_in_use_if_its_renewal_fails(self):
-        self.lifetime = 2
-        self.on_first_use = lambda: (self.failures.extend([403] * 9), time.sleep(1.1))
-        self.assertEqual(self.ls(), ["instance0"])
-
-    def test_local_sources_bypass_the_proxy(self):
-        self.ls(UNAVAILABLE, "cannot be reached", http_proxy="http://127.0.0.1:1")
-        self.assertEqual(self.issued, ["instance0"])
-
-    def test_addressing(self):
-        for style, address in (("", "localhost/bucket/"), ("virtual", "bucket.localhost/")):
-            self.ls(LIGNUM_S3_ADDRESSING=style)
-            self.assertEqual(self.address, address)
-        self.ls(2, "LIGNUM_S3_ADDRESSING", LIGNUM_S3_ADDRESSING="host")
+@pytest.fixture
+def aws(cluster):
+    return cluster.serve(Aws(cluster))
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_first_configured_source_is_used(aws):
+    assert aws.ls(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="s3cret", **aws.web) == ["key"]
+    assert aws.ls(**aws.web, **aws.container) == ["web0"]
+    assert aws.ls(**aws.container) == ["container1"]
+    assert aws.ls() == ["instance2"]
+
+
+def test_failed_source_has_no_fallback(aws):
+    aws.ls(DENIED, "set both", AWS_ACCESS_KEY_ID="key")
+    aws.ls(DENIED, "AWS_WEB_IDENTITY_TOKEN_FILE", AWS_ROLE_ARN="x")
+    aws.ls(DENIED, "AWS_ROLE_ARN", AWS_WEB_IDENTITY_TOKEN_FILE=aws.token)
+    aws.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_DISABLED="True")
+    aws.ls(DENIED, "AWS_PROFILE", AWS_PROFILE="other")
+    aws.ls(DENIED, "or an IAM role", AWS_EC2_METADATA_SERVICE_ENDPOINT="http://127.0.0.1:1")
+    for source in (aws.web, aws.container, {}):
+        aws.failures = [404]
+        aws.ls(DENIED, "HTTP status 404", **source)
+    assert aws.issued == []
+
+
+def test_container_token_is_not_sent_in_plain_text_to_other_hosts(aws):
+    for url in ("http://192.0.2.1/", "http://127.0.0.1.example/", "http://localhost:1@192.0.2.1/",
+                "file:///x"):
+        aws.ls(DENIED, "loopback", AWS_CONTAINER_CREDENTIALS_FULL_URI=url)
+    aws.ls(DENIED, "line break", AWS_CONTAINER_CREDENTIALS_FULL_URI="http://127.0.0.2:1",
+           AWS_CONTAINER_AUTHORIZATION_TOKEN="a\r\nHost: b")
+
+
+def test_reason_of_the_source_is_shown(aws):
+    aws.failures, aws.failure_text = [
+        400], '{"code": "InvalidIdInRequest", "message": "no such task"}'
+    aws.ls(DENIED, "no such task", **aws.container)
+    aws.failures, aws.failure_text = [200] * 9, '{"Code": "Refused", "Message": "cannot assume"}'
+    aws.ls(UNAVAILABLE, "cannot assume")
+
+
+def test_expired_key_is_used_until_it_is_refused_with_any_code(aws):
+    aws.lifetime = -60
+    aws.on_first_use = lambda: time.sleep(1.1)
+    assert aws.ls() == ["instance0"]
+    aws.expired, aws.refusal = ["instance1"], "AccessDenied"
+    assert aws.ls() == ["instance1", "instance2"]
+
+
+def test_busy_source_is_asked_again(aws):
+    aws.failures = [503, 429]
+    aws.ls()
+    aws.failures = [400]
+    aws.failure_text = ("<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error>"
+                        "</ErrorResponse>")
+    aws.ls(**aws.web)
+    aws.failures = [503] * 9
+    aws.ls(UNAVAILABLE, "the container endpoint", **aws.container)
+
+
+def test_refused_key_is_replaced_once_with_the_new_token(aws):
+    aws.expired = ["web0", "web2", "web3"]
+    assert aws.ls(**aws.web) == ["web0", "web1"]
+    assert aws.ls(DENIED, "ExpiredToken", **aws.web) == ["web2", "web3"]
+
+
+def test_refused_key_is_read_from_the_file_again(aws):
+    aws.file.touch(0o600)
+    aws.file.write_text("AWS_ACCESS_KEY_ID=old\nAWS_SECRET_ACCESS_KEY=s3cret\n")
+    aws.expired = ["old"]
+    aws.on_first_use = lambda: aws.file.write_text(aws.file.read_text().replace("old", "new"))
+    assert aws.ls() == ["old", "new"]
+
+
+def test_key_is_renewed_before_it_is_refused(aws):
+    aws.lifetime = 6
+    aws.on_first_use = lambda: time.sleep(3.1)
+    assert aws.ls()[:2] == ["instance0", "instance1"]
+
+
+def test_key_remains_in_use_if_its_renewal_fails(aws):
+    aws.lifetime = 2
+    aws.on_first_use = lambda: (aws.failures.extend([403] * 9), time.sleep(1.1))
+    assert aws.ls() == ["instance0"]
+
+
+def test_local_sources_bypass_the_proxy(aws):
+    aws.ls(UNAVAILABLE, "cannot be reached", http_proxy="http://127.0.0.1:1")
+    assert aws.issued == ["instance0"]
+
+
+def test_addressing(aws):
+    for style, address in (("", "localhost/bucket/"), ("virtual", "bucket.localhost/")):
+        aws.ls(LIGNUM_S3_ADDRESSING=style)
+        assert aws.address == address
+    aws.ls(2, "LIGNUM_S3_ADDRESSING", LIGNUM_S3_ADDRESSING="host")
