@@ -1,205 +1,186 @@
 """Tests clusters whose nodes all start with the same --peers, and their readiness probes."""
 
-import itertools
-import os
-import pathlib
 import secrets
 import shutil
-import subprocess
-import tempfile
 import threading
-import urllib.error
-import urllib.request
 
-from node_case import ConcurrentSuite, NodeCase, main
+import pytest
 
-# Each test has its own loopback addresses, so that the fixed ports are free.
-NETWORKS = itertools.count(1)
+from tests.harness import private_host, wait_until
+from tests.harness.network import status_of
 
 
-class Peers(NodeCase):
-    def setUp(self):
-        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.token = self.new_token("token")
-        prefix = f"127.{os.getpid() % 200 + 20}.{next(NETWORKS)}"
-        self.hosts = [f"{prefix}.{number + 1}" for number in range(5)]
-        self.peers = [f"{host}:7400" for host in self.hosts[:3]]
-        self.processes = {}
-
-    def new_token(self, name):
-        (self.directory / name).write_text(secrets.token_hex(32))
-        return self.directory / name
-
-    def start(self, number, peers=None, token=None):
-        with open(self.directory / f"log{number}", "a", encoding="utf-8") as log:
-            process = subprocess.Popen(
-                [self.programs / "logd", "--data", self.directory / f"data{number}", "--groups", "2",
-                 "--listen", f"{self.hosts[number]}:7400", "--peers", ",".join(peers or self.peers),
-                 "--token-file", token or self.token], stderr=log)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        self.processes[number] = process
-
-    def stop(self, number, lose_volume=False):
-        process = self.processes.pop(number)
-        process.kill()
-        process.wait()
-        if lose_volume:
-            shutil.rmtree(self.directory / f"data{number}")
-
-    def probe(self, number, path="readyz"):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        try:
-            with opener.open(f"http://{self.hosts[number]}:7402/{path}", timeout=5) as reply:
-                return reply.status
-        except urllib.error.HTTPError as error:
-            return error.code
-        except OSError:
-            return None
-
-    def wait_ready(self, *numbers):
-        for number in numbers:
-            self.wait_until(lambda: self.probe(number) == 200, f"node {number} is ready")
-
-    def log(self, number):
-        return (self.directory / f"log{number}").read_text()
-
-    def wait_for_log(self, number, text):
-        self.wait_until(lambda: text in self.log(number), f"node {number} logs '{text}'")
-
-    def client(self, *words, numbers=(0, 1, 2), stdin="", timeout="30s"):
-        endpoints = ",".join(f"{self.hosts[number]}:7400" for number in numbers)
-        return subprocess.run([self.programs / "logctl", "--token-file", self.token, "--endpoints",
-                               endpoints, "--timeout", timeout, *words], input=stdin,
-                              capture_output=True, text=True, timeout=90, check=False)
-
-    def start_cluster(self):
-        for number in reversed(range(3)):
-            self.start(number)
-        self.wait_ready(0, 1, 2)
-        self.assertIn("can lose 1", self.client("cluster", "status").stdout)
-        done = self.client("append", "app", "--create", stdin="first\n")
-        self.assertEqual(done.returncode, 0, done.stderr)
-
-    def test_first_node_that_lost_its_volume_waits_and_rejoins(self):
-        self.start_cluster()
-        for number in range(3):
-            self.stop(number, lose_volume=number == 0)
-        self.start(0)
-        self.wait_for_log(0, "waiting for peers: ")
-        self.assertEqual((self.probe(0, "livez"), self.probe(0), self.probe(0, "v1/streams")),
-                         (200, 503, 503))
-        self.assertEqual(self.probe(0, "trafficz?drain_404"), 503)
-        refused = self.client("append", "app", "--create", numbers=[0], stdin="new\n", timeout="2s")
-        self.assertIn("waiting for its peers", refused.stderr)
-        self.start(1)
-        self.start(2)
-        self.wait_ready(0, 1, 2)
-        self.assertEqual(self.client("read", "app", "-o", "raw", numbers=[0]).stdout, "first\n")
-
-    def test_next_node_may_stop_at_the_first_200(self):
-        self.start_cluster()
-        self.assertEqual(self.client("append", "app", stdin=("x" * 999 + "\n") * 40000).returncode, 0)
-        results = []
-        finished = threading.Event()
-
-        def append():
-            while not finished.wait(0.1):
-                results.append(self.client("append", "app", "--deadline", "20s", stdin="y\n" * 100))
-
-        writer = threading.Thread(target=append)
-        writer.start()
-        try:
-            for number in range(3):
-                self.stop(number, lose_volume=True)
-                self.start(number)
-                self.wait_ready(number)
-        finally:
-            finished.set()
-            writer.join()
-        self.assertEqual([done.stderr for done in results if done.returncode != 0], [])
-        self.assertEqual(self.client("count", "app").stdout, f"{40001 + 100 * len(results)}\n")
-
-    def test_longer_list_grows_the_cluster(self):
-        self.start_cluster()
-        for number in 3, 4:
-            self.start(number, peers=[f"{host}:7400" for host in self.hosts])
-        self.wait_ready(3, 4)
-        self.assertIn("5 nodes", self.client("cluster", "status").stdout)
-
-    def test_different_list_or_token_is_reported_and_creates_nothing(self):
-        self.start(0)
-        self.start(1, peers=[self.peers[1], self.peers[0], self.peers[2]])
-        self.start(2, token=self.new_token("other"))
-        self.wait_for_log(0, f"{self.peers[1]} was started with --peers {self.peers[1]},")
-        self.wait_for_log(0, f"{self.peers[2]} has a different token")
-        self.assertEqual(list(self.directory.glob("data*/identity")), [])
-        self.processes[0].terminate()
-        self.assertEqual(self.processes[0].wait(timeout=60), 0)
-
-    def test_volume_of_another_cluster_is_refused(self):
-        self.start(2, peers=[self.peers[2]], token=self.new_token("other"))
-        self.wait_ready(2)
-        self.stop(2)
-        (self.directory / "data2").rename(self.directory / "foreign")
-        self.start_cluster()
-        self.stop(2, lose_volume=True)
-        (self.directory / "foreign").rename(self.directory / "data2")
-        self.start(2)
-        self.assertEqual(self.processes[2].wait(timeout=60), 2)
-        self.assertIn("but the peers belong to cluster", self.log(2))
-
-    def start_alone(self, number, token=None):
-        """Leaves a single-node cluster with a record in the data directory."""
-        self.start(number, peers=[self.peers[number]], token=token)
-        self.wait_ready(number)
-        self.assertEqual(self.client("append", "app", "--create", numbers=[number], stdin="alone\n").returncode, 0)
-        self.stop(number)
-
-    def test_single_node_serves_no_client_until_all_new_peers_are_empty(self):
-        self.start_alone(0)
-        self.start(0)
-        self.start(1)
-        self.wait_for_log(0, "most of them are not members of the cluster")
-        refused = self.client("append", "app", numbers=[0], stdin="new\n", timeout="1s")
-        self.assertIn("waiting for its peers", refused.stderr)
-        self.assertFalse((self.directory / "data1/identity").exists())
-        self.start(2)
-        self.wait_ready(0, 1, 2)
-        self.assertEqual(self.client("read", "app", "-o", "raw").stdout, "alone\n")
-
-    def test_single_node_with_another_token_is_refused_while_the_peers_are_down(self):
-        self.start_alone(0)
-        self.start(0, token=self.new_token("other"))
-        self.assertEqual(self.processes[0].wait(timeout=60), 2)
-        self.assertIn("does not include most of the peers", self.log(0))
-
-    def test_directory_that_lost_its_identity_does_not_replace_its_node(self):
-        self.start_cluster()
-        self.stop(0)
-        (self.directory / "data0/identity").rename(self.directory / "identity")
-        self.start(0)
-        self.assertNotEqual(self.processes[0].wait(timeout=60), 0)
-        (self.directory / "identity").rename(self.directory / "data0/identity")
-        self.start(0)
-        self.wait_ready(0)
-
-    def test_invalid_settings_are_rejected(self):
-        for flags, message in [
-            (["--peers", "a:1,b:1", "--token-file", "t"], "does not contain this node's address"),
-            (["--peers", "127.0.0.1:7400"], "requires --token-file"),
-            (["--peers", "a:1", "--join", "b:1"], "cannot be combined with --join"),
-            (["--peers", "a:1,b:1,a:1"], "'a:1' is repeated"),
-            (["--peers", "a:1,,b:1"], "'' is not an address"),
-            (["--peers", ""], "the list is empty"),
-            (["--peers", "a:0"], "needs a fixed port"),
-        ]:
-            done = subprocess.run([self.programs / "logd", "--data", self.directory / "data", *flags],
-                                  capture_output=True, text=True, timeout=60, check=False)
-            self.assertEqual(done.returncode, 2, flags)
-            self.assertIn(message, done.stderr)
+def add_node(cluster):
+    return cluster.add_node(join=False, host=private_host(), port=7400, http_port=7402)
 
 
-if __name__ == "__main__":
-    # The tests spend most of their time waiting for elections and timeouts.
-    main(ConcurrentSuite)
+@pytest.fixture
+def nodes(cluster):
+    """Three nodes that are not started yet."""
+    cluster.new_token()
+    return [add_node(cluster) for _ in range(3)]
+
+
+def other_token(cluster):
+    return cluster.write_secret("other", secrets.token_hex(32))
+
+
+def start(node, peers=None, token=None):
+    endpoints = ",".join(peer.endpoint for peer in peers or node.cluster.nodes[:3])
+    node.flags = ["--groups", "2", "--peers", endpoints,
+                  "--token-file", token or node.cluster.token]
+    node.spawn()
+
+
+def lose_volume(node):
+    node.kill()
+    shutil.rmtree(node.data)
+
+
+def probe(node, path="readyz"):
+    return status_of(f"{node.url}/{path}")
+
+
+def wait_ready(*nodes):
+    for node in nodes:
+        wait_until(lambda: probe(node) == 200, f"{node.name} is ready")
+
+
+def start_cluster(cluster):
+    for node in reversed(cluster.nodes):
+        start(node)
+    wait_ready(*cluster.nodes)
+    assert "can lose 1" in cluster.run_logctl("cluster", "status").stdout
+    cluster.logctl("append", "app", "--create", stdin="first\n")
+
+
+def test_first_node_that_lost_its_volume_waits_and_rejoins(cluster, nodes):
+    start_cluster(cluster)
+    first = nodes[0]
+    lose_volume(first)
+    for node in nodes[1:]:
+        node.kill()
+    start(first)
+    first.wait_for_log("waiting for peers: ")
+    assert (probe(first, "livez"), probe(first), probe(first, "v1/streams")) == (200, 503, 503)
+    assert probe(first, "trafficz?drain_404") == 503
+    refusal = first.logctl_error("append", "app", "--create", "--timeout", "2s", stdin="new\n")
+    assert "waiting for its peers" in refusal
+    start(nodes[1])
+    start(nodes[2])
+    wait_ready(*nodes)
+    assert first.logctl("read", "app", "-o", "raw") == "first\n"
+
+
+def test_next_node_may_stop_at_the_first_200(cluster, nodes):
+    start_cluster(cluster)
+    cluster.logctl("append", "app", stdin=("x" * 999 + "\n") * 40000)
+    results = []
+    finished = threading.Event()
+
+    def append():
+        while not finished.wait(0.1):
+            results.append(
+                cluster.run_logctl("append", "app", "--deadline", "20s", stdin="y\n" * 100))
+
+    writer = threading.Thread(target=append)
+    writer.start()
+    try:
+        for node in nodes:
+            lose_volume(node)
+            start(node)
+            wait_ready(node)
+    finally:
+        finished.set()
+        writer.join()
+    assert [done.stderr for done in results if done.returncode != 0] == []
+    assert cluster.logctl("count", "app") == f"{40001 + 100 * len(results)}\n"
+
+
+def test_longer_list_grows_the_cluster(cluster, nodes):
+    start_cluster(cluster)
+    added = [add_node(cluster), add_node(cluster)]
+    for node in added:
+        start(node, peers=nodes + added)
+    wait_ready(*added)
+    assert "5 nodes" in cluster.run_logctl("cluster", "status").stdout
+
+
+def test_different_list_or_token_is_reported_and_creates_nothing(cluster, nodes):
+    first, second, third = nodes
+    start(first)
+    start(second, peers=[second, first, third])
+    start(third, token=other_token(cluster))
+    first.wait_for_log(f"{second.endpoint} was started with --peers {second.endpoint},")
+    first.wait_for_log(f"{third.endpoint} has a different token")
+    assert not any((node.data / "identity").exists() for node in nodes)
+    assert first.stop() == 0
+
+
+def test_volume_of_another_cluster_is_refused(cluster, nodes):
+    node = nodes[2]
+    start(node, peers=[node], token=other_token(cluster))
+    wait_ready(node)
+    node.kill()
+    foreign = node.data.rename(cluster.directory / "foreign")
+    start_cluster(cluster)
+    lose_volume(node)
+    foreign.rename(node.data)
+    start(node)
+    assert node.process.wait(60) == 2
+    assert "but the peers belong to cluster" in node.log()
+
+
+def start_alone(node):
+    """Leaves a single-node cluster with a record in the data directory."""
+    start(node, peers=[node])
+    wait_ready(node)
+    node.logctl("append", "app", "--create", stdin="alone\n")
+    node.kill()
+
+
+def test_single_node_serves_no_client_until_all_new_peers_are_empty(cluster, nodes):
+    start_alone(nodes[0])
+    start(nodes[0])
+    start(nodes[1])
+    nodes[0].wait_for_log("most of them are not members of the cluster")
+    refusal = nodes[0].logctl_error("append", "app", "--timeout", "1s", stdin="new\n")
+    assert "waiting for its peers" in refusal
+    assert not (nodes[1].data / "identity").exists()
+    start(nodes[2])
+    wait_ready(*nodes)
+    assert cluster.logctl("read", "app", "-o", "raw") == "alone\n"
+
+
+def test_single_node_with_another_token_is_refused_while_the_peers_are_down(cluster, nodes):
+    start_alone(nodes[0])
+    start(nodes[0], token=other_token(cluster))
+    assert nodes[0].process.wait(60) == 2
+    assert "does not include most of the peers" in nodes[0].log()
+
+
+def test_directory_that_lost_its_identity_does_not_replace_its_node(cluster, nodes):
+    start_cluster(cluster)
+    node = nodes[0]
+    node.kill()
+    identity = (node.data / "identity").rename(cluster.directory / "identity")
+    start(node)
+    assert node.process.wait(60) != 0
+    identity.rename(node.data / "identity")
+    start(node)
+    wait_ready(node)
+
+
+def test_invalid_settings_are_rejected(cluster):
+    for flags, message in [
+        (["--peers", "a:1,b:1", "--token-file", "t"], "does not contain this node's address"),
+        (["--peers", "127.0.0.1:7400"], "requires --token-file"),
+        (["--peers", "a:1", "--join", "b:1"], "cannot be combined with --join"),
+        (["--peers", "a:1,b:1,a:1"], "'a:1' is repeated"),
+        (["--peers", "a:1,,b:1"], "'' is not an address"),
+        (["--peers", ""], "the list is empty"),
+        (["--peers", "a:0"], "needs a fixed port"),
+    ]:
+        done = cluster.run(cluster.programs / "logd", "--data", cluster.directory / "data", *flags)
+        assert done.returncode == 2, flags
+        assert message in done.stderr
