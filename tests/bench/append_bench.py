@@ -1,20 +1,19 @@
-#!/usr/bin/env -S python3 -B
 """Compares the throughput of replicated appends with the baseline of this machine.
 
-    tests/bench/append_bench.py build/release/bin
-    tests/bench/append_bench.py old/bin new/bin --workloads 100x64,1KiBx1024 --counts
+    python3 -Bm tests.bench.append_bench build/release/bin
+    python3 -Bm tests.bench.append_bench old/bin new/bin --workloads 100x64,1KiBx1024 --counts
 
-A workload is a record size and a number of appends in flight. In each round it runs once against the
-baseline (`logctl bench baseline` of the last build), and once against a new cluster of each build.
-A ratio is the median of the ratios within the rounds. The nodes exist only during their own run,
-because they would otherwise compress their backlog during the baseline's.
+A workload is a record size and a number of appends in flight. In each round it runs once against
+the baseline (`logctl bench baseline` of the last build), and once against a new cluster of each
+build. A ratio is the median of the ratios within the rounds. The nodes exist only during their own
+run, because they would otherwise compress their backlog during the baseline's.
 
 A node can raise its throughput in a short run by postponing the compression of its segments. The
-column "backlog" has the segments per node that still wait for it at the end. --drain waits until they
-are compressed, and adds the records/s with that time included.
+column "backlog" has the segments per node that still wait for it at the end. --drain waits until
+they are compressed, and adds the records/s with that time included.
 
---counts adds what the servers together, and the client, spend per record and per flush of one replica.
-It requires root and a mounted tracefs, and makes every system call slightly slower.
+--counts adds what the servers together, and the client, spend per record and per flush of one
+replica. It requires root and a mounted tracefs, and makes every system call slightly slower.
 """
 
 import collections
@@ -28,8 +27,8 @@ import struct
 import subprocess
 import time
 
-from append_rig import (Rig, make_parser, medians, print_run, print_table, result_of, rotated, run_flags,
-                        set_up_process, threads_of)
+from tests.bench.append_rig import (Rig, make_parser, medians, print_run, print_table, result_of,
+                                    rotated, run_flags, set_up_process, threads_of)
 
 BASELINE = "baseline"
 # From <linux/perf_event.h>.
@@ -39,11 +38,12 @@ COSTS = ["system calls", "switches", "page faults", "CPU us"]
 
 
 def open_counter(cleanup, kind, event, thread):
-    """Returns a descriptor from perf_event_open(2). It also counts the threads that `thread` starts later."""
+    """Returns a descriptor from perf_event_open(2). It includes threads that `thread` starts."""
     inherit, size = 2, 64
     attributes = struct.pack("IIQ24xQ16x", kind, size, event, inherit)
     number = {"x86_64": 298, "aarch64": 241}[platform.machine()]
-    descriptor = ctypes.CDLL(None, use_errno=True).syscall(number, attributes, thread, -1, -1, ctypes.c_ulong(0))
+    descriptor = ctypes.CDLL(None, use_errno=True).syscall(number, attributes, thread, -1, -1,
+                                                           ctypes.c_ulong(0))
     if descriptor < 0:
         raise OSError(ctypes.get_errno(), f"perf_event_open: {os.strerror(ctypes.get_errno())}")
     cleanup.callback(os.close, descriptor)
@@ -51,10 +51,11 @@ def open_counter(cleanup, kind, event, thread):
 
 
 def count_events(cleanup, threads):
-    """Returns a function that returns the totals of these threads since now, even after they have ended."""
+    """Returns a function for the totals of these threads since now, even after they have ended."""
     def tracepoint(name):
         return TRACEPOINT, int(pathlib.Path("/sys/kernel/tracing/events", name, "id").read_text())
-    events = {"system calls": tracepoint("raw_syscalls/sys_enter"), "switches": (SOFTWARE, CONTEXT_SWITCHES),
+    events = {"system calls": tracepoint("raw_syscalls/sys_enter"),
+              "switches": (SOFTWARE, CONTEXT_SWITCHES),
               "page faults": (SOFTWARE, PAGE_FAULTS), "CPU us": (SOFTWARE, TASK_CLOCK),
               "flushes": tracepoint("syscalls/sys_enter_fdatasync")}
     counters = collections.defaultdict(list)
@@ -67,16 +68,19 @@ def count_events(cleanup, threads):
 
 
 def rates(options, begun, sides):
-    """Returns the events per second of each side during the measured part of a run that began at `begun`."""
+    """Returns each side's events per second in the measured part of a run that began at `begun`."""
     def read_at(seconds):
         time.sleep(max(0, begun + seconds - time.monotonic()))
-        return time.monotonic(), {(side, name): total for side, read in sides.items() for name, total in read().items()}
+        return time.monotonic(), {(side, name): total for side, read in sides.items()
+                                  for name, total in read().items()}
     # The margin keeps the cleanup after the run out of the counts.
-    (first, before), (last, after) = read_at(options.warm_up), read_at(options.warm_up + options.seconds - 0.02)
+    first, before = read_at(options.warm_up)
+    last, after = read_at(options.warm_up + options.seconds - 0.02)
     return {key: (after[key] - before[key]) / (last - first) for key in after}
 
 
 def wait_for_threads(process, count):
+    """Polls more often than wait_until(), because the measurement is timed from this moment."""
     while len(threads := threads_of(process)) < count:
         assert process.poll() is None, f"{process.args}: exit {process.returncode}"
         time.sleep(0.003)
@@ -86,17 +90,19 @@ def wait_for_threads(process, count):
 def run_baseline(options, flags):
     """Returns the result of a run, and its rates of events."""
     with Rig(options.builds[-1], options.directory) as rig:
-        process = subprocess.Popen([rig.programs / "logctl", "-q", "bench", "baseline", "--dir", rig.directory,
-                                    "--replicas", str(options.nodes), *flags], stdout=subprocess.PIPE)
-        rig.callback(process.kill)
+        process = rig.spawn(rig.programs / "logctl", "-q", "bench", "baseline", "--dir",
+                            rig.directory, "--replicas", options.nodes, *flags,
+                            stdout=subprocess.PIPE)
         events = {}
         if options.counts:
-            # The main thread prepares the files, starts two threads for each replica, and is then the client.
+            # The main thread prepares the files, starts two threads for each replica, and is then
+            # the client.
             wait_for_threads(process, 1 + 2 * options.nodes)
             begun = time.monotonic()
             time.sleep(options.warm_up / 4)
-            events = rates(options, begun, {"servers": count_events(rig, set(threads_of(process)) - {process.pid}),
-                                            "client": count_events(rig, [process.pid])})
+            events = rates(options, begun,
+                           {"servers": count_events(rig, set(threads_of(process)) - {process.pid}),
+                            "client": count_events(rig, [process.pid])})
         return result_of(process, "baseline"), events
 
 
@@ -105,8 +111,7 @@ def backlog_of(options, rig, result):
     ended = time.monotonic()
     figures = {"backlog": rig.metric("raft_group_waiting_segments") / options.nodes}
     if options.drain:
-        while rig.metric("raft_group_waiting_segments"):
-            time.sleep(0.1)
+        rig.wait_until_compressed()
         loaded = options.warm_up + options.seconds
         figures["with drain"] = result["records/s"] * loaded / (loaded + time.monotonic() - ended)
     return figures
@@ -122,11 +127,13 @@ def run_cluster(options, programs, flags):
         if options.counts:
             wait_for_threads(process, 2)
             begun = time.monotonic()
-            servers = count_events(rig, [thread for node in rig.nodes for thread in threads_of(node.process)])
+            servers = count_events(rig, [thread for node in rig.nodes
+                                         for thread in threads_of(node.process)])
             events = rates(options, begun, {
                 "client": count_events(rig, threads_of(process)),
                 # A node also syncs other files than its log.
-                "servers": lambda: servers() | {"flushes": rig.metric("flush_duration_seconds_count")}})
+                "servers": lambda: servers() | {
+                    "flushes": rig.metric("flush_duration_seconds_count")}})
         result = result_of(process)
         return result | backlog_of(options, rig, result), events
 
@@ -142,16 +149,19 @@ def costs_of(options, result, events):
 
 def report(options, results, costs):
     for title, lines in costs.items():
-        print_table([{title: workload, "build": build, **medians(runs)} for (workload, build), runs in lines.items()])
+        print_table([{title: workload, "build": build, **medians(runs)}
+                     for (workload, build), runs in lines.items()])
     table = []
     for (workload, build), runs in results.items():
         table.append({"workload": workload, "build": build, **medians(runs)})
         if build != BASELINE and not options.no_baseline:
-            ratios = [run["records/s"] / limit["records/s"] for run, limit in zip(runs, results[workload, BASELINE])]
-            table[-1] |= {"ratio": statistics.median(ratios), "range": f"{min(ratios):.2f} to {max(ratios):.2f}"}
+            ratios = [run["records/s"] / limit["records/s"]
+                      for run, limit in zip(runs, results[workload, BASELINE])]
+            table[-1] |= {"ratio": statistics.median(ratios),
+                          "range": f"{min(ratios):.2f} to {max(ratios):.2f}"}
     for build in [] if options.no_baseline else options.builds:
-        table.append({"workload": "median", "build": build,
-                      "ratio": statistics.median(line["ratio"] for line in table if line["build"] == build)})
+        ratio = statistics.median(line["ratio"] for line in table if line["build"] == build)
+        table.append({"workload": "median", "build": build, "ratio": ratio})
     print_table(table)
 
 
@@ -159,8 +169,10 @@ def main():
     parser = make_parser(__doc__, nodes=3)
     parser.add_argument("--workloads", type=lambda text: text.split(","),
                         default="100x1,100x64,100x1024,1KiBx64,1KiBx1024,16KiBx64")
-    parser.add_argument("--counts", action="store_true", help="count system calls, switches, page faults and CPU time")
-    parser.add_argument("--drain", action="store_true", help="also measure the time to compress the backlog")
+    parser.add_argument("--counts", action="store_true",
+                        help="count system calls, switches, page faults and CPU time")
+    parser.add_argument("--drain", action="store_true",
+                        help="also measure the time to compress the backlog")
     parser.add_argument("--no-baseline", action="store_true", help="only compare the builds")
     options = parser.parse_args()
     set_up_process()
@@ -170,9 +182,11 @@ def main():
         for workload in options.workloads:
             size, in_flight = workload.split("x")
             flags = ["--size", size, "--in-flight", in_flight, *run_flags(options)]
-            for build in rotated(([] if options.no_baseline else [BASELINE]) + options.builds, turn):
+            for build in rotated(([] if options.no_baseline else [BASELINE]) + options.builds,
+                                 turn):
                 os.sync()
-                result, events = run_baseline(options, flags) if build == BASELINE else run_cluster(options, build, flags)
+                result, events = (run_baseline(options, flags) if build == BASELINE
+                                  else run_cluster(options, build, flags))
                 print_run(f"{workload}, {build}", result)
                 results[workload, build].append(result)
                 for title, line in costs_of(options, result, events).items() if events else ():

@@ -1,4 +1,4 @@
-"""The clusters, options and tables that the measurements of appends in this directory share."""
+"""The clusters, options and tables that the benchmarks in this directory share."""
 
 import argparse
 import json
@@ -10,55 +10,68 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
-import urllib.request
+import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "compatibility"))
+from tests.harness import Cluster, wait_until
+from tests.harness.network import status_of
 
-from cluster import Cluster, wait_until  # noqa: E402, F401
+# For the option `env` of a node: limits.memory gets its default, which depends on the machine.
+DEFAULT_MEMORY = {"LOGD_LIMITS_MEMORY": None}
 
 
-class Rig(Cluster):
-    """A cluster in a temporary directory below `parent`. Its clients use TLS only if `tls` is set."""
+class PatientCluster(Cluster):
+    """Allows for commands that move gigabytes."""
+
+    timeout = "60s"
+
+    def run(self, *command, timeout=1800, **options):
+        return super().run(*command, timeout=timeout, **options)
+
+
+class Rig(PatientCluster):
+    """A cluster in a temporary directory below `parent`. Its clients use TLS if `tls` is set."""
 
     def __init__(self, programs, parent, flags=(), tls=False):
-        directory = tempfile.TemporaryDirectory(dir=parent)
-        super().__init__(programs, pathlib.Path(directory.name), flags)
-        self.enter_context(directory)
-        self.tls = tls
+        super().__init__(programs, flags, parent=parent)
+        self.use_token = tls
 
-    def command(self, *words, login=None, **options):
-        # A client that has the token encrypts its connections.
-        return super().command(*words, login=["-q", *(["--token-file", self.token] if self.tls else [])], **options)
+    def command(self, *words, **options):
+        return super().command("-q", *words, **options)
+
+    def start(self, count, *flags, **options):
+        super().start(count, *flags, **options)
+        self.wait_ready()
+
+    def wait_ready(self):
+        """Waits until no node has anything left to do that would disturb a measurement."""
+        wait_until(lambda: all(status_of(node.url + "/readyz") == 200 for node in self.nodes),
+                   "all nodes are ready", 180)
+        if len(self.nodes) >= 3:
+            self.wait_until_replicated()
+            wait_until(lambda: self.run_logctl("cluster", "status").returncode == 0,
+                       "the cluster is healthy", 90)
 
     def metric(self, name, label=""):
         """Returns the sum of a metric over all nodes, and over the series that have `label`."""
-        total = 0
-        for node in self.nodes:
-            with urllib.request.urlopen(f"http://{node.http_host}:{node.port()}/metrics", timeout=60) as reply:
-                values = re.findall(rf"^lignum_{name}\b\S*{label}\S* (\S+)$", reply.read().decode(), re.M)
-            total += sum(map(float, values))
-        return total
+        return sum(value for node in self.nodes for series, value in node.metrics().items()
+                   if series.partition("{")[0] == name and label in series)
 
-    def status(self):
-        """Ignores the exit code, which is not 0 while a node is being replaced."""
-        return json.loads(self.run("cluster", "status", "-o", "json").stdout)
+    def wait_until_compressed(self):
+        wait_until(lambda: not self.metric("raft_group_waiting_segments"), seconds=1800)
 
     def groups_of(self, stream):
-        return [shard["group"] for shard in self.json("streams", "describe", stream)[0]["shards"]]
-
-    def leader_of(self, stream):
-        """Returns the node that leads the first shard."""
-        return self.nodes[self.status()["groups"][self.groups_of(stream)[0]]["leader"] - 1]
+        shards = self.logctl_json("streams", "describe", stream)[0]["shards"]
+        return [shard["group"] for shard in shards]
 
     def start_appends(self, stream, *flags):
-        return self.spawn("bench", "append", "--stream", stream, "--no-baseline", *flags, stdout=subprocess.PIPE)
+        return self.spawn_logctl("bench", "append", "--stream", stream, "--no-baseline", *flags,
+                                 stdout=subprocess.PIPE)
 
 
 def run_flags(options):
     """Returns the flags of `logctl bench` for one run."""
-    return ["--warmup", f"{options.warm_up * 1000:.0f}ms", "--duration", f"{options.seconds * 1000:.0f}ms",
-            "--repeat", "1", "-o", "json"]
+    return ["--warmup", f"{options.warm_up * 1000:.0f}ms",
+            "--duration", f"{options.seconds * 1000:.0f}ms", "--repeat", "1", "-o", "json"]
 
 
 def result_of(process, side="append"):
@@ -67,26 +80,56 @@ def result_of(process, side="append"):
     assert process.returncode == 0, f"{process.args}: exit {process.returncode}"
     result = json.loads(output)[side]
     return {"records/s": result["records_per_second"],
-            **{f"{name}, ms": result["latency_us"][name] / 1000 for name in ("p50", "p90", "p99", "max")}}
+            **{f"{name}, ms": result["latency_us"][name] / 1000
+               for name in ("p50", "p90", "p99", "max")}}
 
 
 def threads_of(process):
     return sorted(map(int, os.listdir(f"/proc/{process.pid}/task")))
 
 
+def thread_ms(process, prefix):
+    """Returns the CPU time of the threads whose names begin with `prefix`."""
+    tasks = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
+    return sum(int((task / "schedstat").read_text().split()[0])
+               for task in tasks if (task / "comm").read_text().startswith(prefix)) / 1e6
+
+
+def process_seconds(process):
+    """Returns the CPU time of a process, including that of its threads that have ended."""
+    # This is the clock that clock_getcpuclockid() returns on Linux.
+    return time.clock_gettime(~process.pid << 3 | 2)
+
+
+def memory_mib(process, name):
+    """Returns a figure of /proc/PID/status, such as VmRSS."""
+    status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
+    return int(re.search(rf"{name}:\s*(\d+)", status)[1]) / 1024
+
+
+def resolved(text):
+    return pathlib.Path(text).resolve()
+
+
+def parser_for(description):
+    return argparse.ArgumentParser(description=description,
+                                   formatter_class=argparse.RawDescriptionHelpFormatter)
+
+
 def make_parser(description, nodes):
-    def path(text):
-        return pathlib.Path(text).resolve()
-    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("builds", nargs="+", type=path, metavar="programs",
-                        help="the directory of logd and logctl; the runs of several builds are interleaved")
+    parser = parser_for(description)
+    parser.add_argument("builds", nargs="+", type=resolved, metavar="programs",
+                        help="the directory of logd and logctl; several builds take turns")
     parser.add_argument("--nodes", type=int, choices=[1, 3], default=nodes)
     parser.add_argument("--seconds", type=float, default=3, help="of each measurement [3]")
-    parser.add_argument("--warm-up", type=float, default=0.5, help="seconds of appends before each measurement [0.5]")
+    parser.add_argument("--warm-up", type=float, default=0.5,
+                        help="seconds of appends before each measurement [0.5]")
     parser.add_argument("--rounds", type=int, default=5, help="the tables have their medians [5]")
-    parser.add_argument("--directory", type=path, default="/var/tmp", help="on the disk to measure [/var/tmp]")
+    parser.add_argument("--directory", type=resolved, default="/var/tmp",
+                        help="on the disk to measure [/var/tmp]")
     parser.add_argument("--tls", action="store_true", help="encrypt the connections of logctl")
-    parser.add_argument("--flag", action="append", default=[], help="for logd, as in --flag=--reactor-threads=2")
+    parser.add_argument("--flag", action="append", default=[],
+                        help="for logd, as in --flag=--reactor-threads=2")
     return parser
 
 
@@ -120,13 +163,15 @@ def cell(value):
 
 
 def print_run(title, figures):
-    print(f"{title}:", "; ".join(f"{name} {cell(value)}" for name, value in figures.items()), file=sys.stderr)
+    print(f"{title}:", "; ".join(f"{name} {cell(value)}" for name, value in figures.items()),
+          file=sys.stderr)
 
 
 def print_table(rows):
     """Prints dictionaries as a Markdown table, with a column for each key."""
     names = list(dict.fromkeys(name for row in rows for name in row))
-    lines = [names, ["---"] * len(names), *([cell(row.get(name, "")) for name in names] for row in rows)]
+    lines = [names, ["---"] * len(names),
+             *([cell(row.get(name, "")) for name in names] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*lines)]
     print()
     for line in lines:

@@ -1,9 +1,8 @@
-#!/usr/bin/env -S python3 -B
 """Overwrites a fixed set of keys at a constant rate: in a plain stream, then in a compacted one.
 
 Each run has a node of its own. A second client appends single records meanwhile, and measures their
-latency. Fails if the live bytes of the compacted stream exceed --live-mib, if its 99th percentile is
-more than --p99-factor times that of the plain stream, or if it ends with a wrong table.
+latency. Fails if the live bytes of the compacted stream exceed --live-mib, if its 99th percentile
+is more than --p99-factor times that of the plain stream, or if it ends with a wrong table.
 """
 
 import argparse
@@ -15,15 +14,11 @@ import pathlib
 import random
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.path += [str(TESTS / "server/http"), str(TESTS / "server/kafka")]
-
-from tests.harness.kafka import Admin, batch_of  # noqa: E402
-from node import Node  # noqa: E402
+from tests.harness import Cluster
+from tests.harness.kafka import batch_of, connect
 
 STREAM, SHARDS = "prices", 4
 RECORD_BYTES, BLOCK_RECORDS = 200, 250
@@ -33,7 +28,8 @@ MIB = 1 << 20
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
-    parser.add_argument("--total-mib", type=float, default=2048, help="of keys and values, in each run")
+    parser.add_argument("--total-mib", type=float, default=2048,
+                        help="of keys and values, in each run")
     parser.add_argument("--rate-mib", type=float, default=10, help="per second")
     parser.add_argument("--keys", type=int, default=100_000)
     parser.add_argument("--live-mib", type=float, default=120)
@@ -52,24 +48,17 @@ def make_blocks(keys):
 
 
 class Run:
-    def __init__(self, arguments, stack, *create_flags):
-        self.arguments = arguments
-        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.node = Node(arguments.programs, self.directory)
-        stack.callback(self.node.stop)
-        self.client = [arguments.programs / "logctl", "--endpoints", self.node.endpoint]
-        self.logctl("streams", "create", STREAM, "--shards", str(SHARDS), *create_flags)
-        self.ended = threading.Event()
-
-    def logctl(self, *words):
-        return subprocess.run([*self.client, *words], capture_output=True, check=True).stdout
+    def __init__(self, arguments, cluster, *create_flags):
+        cluster.use_token, cluster.timeout = False, None
+        self.arguments, self.node, self.ended = arguments, cluster.start_node(), threading.Event()
+        self.node.logctl("streams", "create", STREAM, "--shards", SHARDS, *create_flags)
 
     def write(self, blocks, count):
-        lines = ["".join(json.dumps({"key": key, "msg": value}) + "\n" for key, value in block).encode()
-                 for block in blocks]
+        lines = ["".join(json.dumps({"key": key, "msg": value}) + "\n"
+                         for key, value in block).encode() for block in blocks]
         pause = BLOCK_RECORDS * RECORD_BYTES / (self.arguments.rate_mib * MIB)
-        with subprocess.Popen([*self.client, "append", STREAM, "--records"], stdin=subprocess.PIPE,
-                              bufsize=0) as writer:
+        with self.node.spawn_logctl("append", STREAM, "--records", stdin=subprocess.PIPE,
+                                    text=False, bufsize=0) as writer:
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 latencies, sizes = pool.submit(self.probe), pool.submit(self.watch)
                 began = time.monotonic()
@@ -86,7 +75,7 @@ class Run:
         self.live, self.disk = map(max, zip(*sizes.result()))
 
     def probe(self):
-        kafka, batch, latencies = Admin(self.node.endpoint), batch_of(keys=[b"probe"]), []
+        kafka, batch, latencies = connect(self.node), batch_of(keys=[b"probe"]), []
         while not self.ended.wait(0.005):
             began = time.monotonic()
             assert kafka.produce(STREAM, batch, len(latencies) % SHARDS) == 0
@@ -98,10 +87,10 @@ class Run:
         sizes = [(0, 0)]
         while not self.ended.wait(0.2):
             disk = 0
-            for path in (self.directory / "data/groups").glob("*/*"):
+            for path in (self.node.data / "groups").glob("*/*"):
                 with contextlib.suppress(FileNotFoundError):
                     disk += path.stat().st_blocks * 512
-            shards = json.loads(self.node.request(f"/v1/streams/{STREAM}"))["shards"]
+            shards = self.node.get(f"/v1/streams/{STREAM}")["shards"]
             sizes.append((sum(shard["bytes"] for shard in shards), disk))
         return sizes
 
@@ -114,7 +103,7 @@ class Run:
                 f"{self.live / MIB:.1f} MiB live and {self.disk / MIB:.0f} MiB on disk")
 
     def table(self):
-        lines = self.logctl("read", STREAM, "--format", r"%k %s\n").decode().splitlines()
+        lines = self.node.logctl("read", STREAM, "--format", r"%k %s\n").splitlines()
         return {key: value for key, value in map(str.split, lines) if key != "probe"}
 
 
@@ -122,16 +111,16 @@ def main():
     arguments = parse_arguments()
     blocks = make_blocks(arguments.keys)
     count = int(arguments.total_mib * MIB / RECORD_BYTES / BLOCK_RECORDS)
-    with contextlib.ExitStack() as stack:
-        plain = Run(arguments, stack)
+    with Cluster(arguments.programs) as cluster:
+        plain = Run(arguments, cluster)
         plain.write(blocks, count)
         print(f"plain:     {plain.describe()}", flush=True)
     settings = ["min.compaction.lag.ms=0", *arguments.config]
-    with contextlib.ExitStack() as stack:
-        compacted = Run(arguments, stack, "--compact", *(f"--config={each}" for each in settings))
+    with Cluster(arguments.programs) as cluster:
+        compacted = Run(arguments, cluster, "--compact", *(f"--config={each}" for each in settings))
         compacted.write(blocks, count)
         print(f"compacted: {compacted.describe()}")
-        print(*(line for line in compacted.node.request("/metrics").splitlines()
+        print(*(line for line in compacted.node.call("/metrics").ok().text.splitlines()
                 if line.startswith("lignum_compaction")), sep="\n")
         table = compacted.table()
     last = range(max(0, count - len(blocks)), count)
@@ -141,7 +130,8 @@ def main():
     failures = [text for failed, text in (
         (table != expected, "the table is wrong"),
         (compacted.rate < 0.9 * arguments.rate_mib, "the load did not reach its rate"),
-        (compacted.live > arguments.live_mib * MIB, f"more than {arguments.live_mib} MiB were live"),
+        (compacted.live > arguments.live_mib * MIB,
+         f"more than {arguments.live_mib} MiB were live"),
         (factor > arguments.p99_factor, "appends are too slow")) if failed]
     sys.exit("; ".join(failures) or None)
 

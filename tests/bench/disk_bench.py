@@ -1,32 +1,27 @@
-#!/usr/bin/env python3
 """Measures the disk usage of one node for inputs that are hard to compress.
 
-    tests/bench/disk_bench.py build/release/bin --victoria-logs ~/go/bin/victoria-logs
+    python3 -Bm tests.bench.disk_bench build/release/bin --victoria-logs ~/go/bin/victoria-logs
 
 Both servers receive the same records. Sizes are taken after compression, and exclude what an empty
 server takes. See docs/design/history/search-benchmarks.md for results.
 """
 
-import argparse
 import base64
 import collections
-import http.client
 import json
 import random
-import tempfile
 import time
 
-import search_data
-import search_servers
+from tests.bench.append_rig import parser_for
+from tests.bench.search_data import DAY, service_log
+from tests.bench.search_servers import Lignum, VictoriaLogs, bytes_in
+from tests.harness import Cluster
 
 
 def post_all(server, path, content_type, bodies):
-    connection = http.client.HTTPConnection("127.0.0.1", server.port)
+    connection = server.connect()
     for body in bodies:
-        connection.request("POST", path, body, {"Content-Type": content_type})
-        reply = connection.getresponse()
-        text = reply.read()
-        assert reply.status < 300, text
+        server.exchange(connection, "POST", path, body, {"Content-Type": content_type})
 
 
 def through_loki(server, lines):
@@ -36,18 +31,21 @@ def through_loki(server, lines):
             pods = collections.defaultdict(list)
             for number, line in enumerate(lines[first:first + 500], first):
                 record = json.loads(line)
-                pods[record["service"], record["host"]].append([str(START_NS + number * 1_000_003), line])
-            yield json.dumps({"streams": [{"stream": {"service_name": service, "pod": pod}, "values": values}
-                                          for (service, pod), values in pods.items()]})
-    prefix = "/insert" if isinstance(server, search_servers.VictoriaLogs) else ""
+                nanos = START_NS + number * 1_000_003
+                pods[record["service"], record["host"]].append([str(nanos), line])
+            yield json.dumps(
+                {"streams": [{"stream": {"service_name": service, "pod": pod}, "values": values}
+                             for (service, pod), values in pods.items()]})
+    prefix = "/insert" if isinstance(server, VictoriaLogs) else ""
     post_all(server, prefix + "/loki/api/v1/push", "application/json", bodies())
 
 
 def as_json_lines(server, lines, per_request):
     path = ("/insert/jsonline?_stream_fields=host&_msg_field=msg&_time_field=time"
-            if isinstance(server, search_servers.VictoriaLogs) else "/v1/streams/app/records")
+            if isinstance(server, VictoriaLogs) else "/v1/streams/app/records")
     post_all(server, path, "application/x-ndjson",
-             ("\n".join(lines[first:first + per_request]) for first in range(0, len(lines), per_request)))
+             ("\n".join(lines[first:first + per_request])
+              for first in range(0, len(lines), per_request)))
 
 
 def random_values(server, count):
@@ -61,35 +59,31 @@ START_NS = time.time_ns() - 3600 * 10**9
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser = parser_for(__doc__)
     parser.add_argument("binaries", help="the directory with logd and logctl")
     parser.add_argument("--victoria-logs", help="the VictoriaLogs binary")
     parser.add_argument("--records", type=int, default=200_000)
     options = parser.parse_args()
     lines = [json.dumps(record, separators=(",", ":"))
-             for record in search_data.service_log(options.records, 1, time.time() - search_data.DAY, time.time())]
+             for record in service_log(options.records, 1, time.time() - DAY, time.time())]
     inputs = {"through Loki": lambda server: through_loki(server, lines),
               "random bytes": lambda server: random_values(server, options.records // 10),
-              "batches of one record": lambda server: as_json_lines(server, lines[:options.records // 10], 1)}
+              "batches of one record": lambda server:
+              as_json_lines(server, lines[:options.records // 10], 1)}
     for title, send in inputs.items():
-        servers = []
-        with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
-            try:
-                servers.append(search_servers.Lignum("Lignum", directory, options.binaries))
-                if options.victoria_logs:
-                    servers.append(search_servers.VictoriaLogs(directory, options.victoria_logs))
-                sizes = []
-                for server in servers:
-                    empty = search_servers.bytes_in(server.directory)
-                    send(server)
-                    server.wait_until_compressed()
-                    if isinstance(server, search_servers.VictoriaLogs):
-                        server.merge()
-                    sizes.append(f"{server.name} {(search_servers.bytes_in(server.directory) - empty) / 2**20:.2f}")
-                print(f"{title}, MiB: {', '.join(sizes)}", flush=True)
-            finally:
-                for server in servers:
-                    server.stop()
+        with Cluster(options.binaries, parent="/var/tmp") as cluster:
+            servers = [Lignum("Lignum", cluster, cluster.programs)]
+            if options.victoria_logs:
+                servers.append(VictoriaLogs(cluster, options.victoria_logs))
+            sizes = []
+            for server in servers:
+                empty = bytes_in(server.directory)
+                send(server)
+                server.wait_until_compressed()
+                if isinstance(server, VictoriaLogs):
+                    server.merge()
+                sizes.append(f"{server.name} {(bytes_in(server.directory) - empty) / 2**20:.2f}")
+            print(f"{title}, MiB: {', '.join(sizes)}", flush=True)
 
 
 if __name__ == "__main__":

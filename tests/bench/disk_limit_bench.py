@@ -1,24 +1,25 @@
-#!/usr/bin/env python3
 """Writes more random bytes through three nodes with --limits-disk 80% than their disks hold.
 
 Fails if an append is refused, if a record of the protected stream is lost, if a disk leaves the
-range of 70 to 90% once it has reached it, or if a foreign file then makes the nodes delete anything.
-Each disk is a tmpfs in a private mount namespace, so the run needs three times --disk-mib of memory.
+range of 70 to 90% once it has reached it, or if a foreign file then makes the nodes delete
+anything. Each disk is a tmpfs in a private mount namespace, so the run needs three times --disk-mib
+of memory.
 """
 
 import argparse
-import contextlib
 import hashlib
 import json
 import os
 import pathlib
 import random
-import secrets
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
+
+from tests.bench.append_rig import DEFAULT_MEMORY, PatientCluster
+from tests.harness import SKIPPED, missing, output_of, run, wait_until
 
 LINE_BYTES = 4000
 LOG_STREAMS = ["web", "api", "jobs"]
@@ -41,66 +42,43 @@ def parse_arguments():
     return parser.parse_args()
 
 
-class Cluster:
-    def __init__(self, arguments, stack, flags):
-        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        token = self.directory / "token"
-        token.write_text(secrets.token_hex(32))
-        # Loopback addresses of this process, on which the fixed port is free.
-        self.peers = [f"127.{os.getpid() % 200 + 20}.240.{number}:7400" for number in (1, 2, 3)]
-        self.disks = [self.directory / f"disk{number}" for number in (1, 2, 3)]
-        self.client = [arguments.programs / "logctl", "--token-file", token, "--timeout", "60s"]
-        self.server = [arguments.programs / "logd", "--http", "off", "--peers", ",".join(self.peers),
-                       "--token-file", token, "--groups", str(arguments.groups), *flags]
-        self.stack = stack
-        for disk in self.disks:
+class DiskCluster(PatientCluster):
+    """Three nodes, each on a tmpfs. See run_in_namespace()."""
+
+    def start_on_disks(self, arguments, *flags):
+        nodes = [self.add_node("--http", "off", "--groups", arguments.groups, *flags, join=False,
+                               env=DEFAULT_MEMORY) for _ in range(3)]
+        self.disks = [node.directory / "disk" for node in nodes]
+        peers = ["--peers", self.endpoint, "--token-file", self.new_token()]
+        for node, disk in zip(nodes, self.disks):
             disk.mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={arguments.disk_mib}m", "none", disk],
-                           check=True)
-            stack.callback(subprocess.run, ["umount", disk], check=False)
-        self.nodes = [self.start(number) for number in range(3)]
-
-    def start(self, number):
-        disk = self.disks[number]
-        with disk.with_suffix(".log").open("a") as log:
-            node = subprocess.Popen([*self.server, "--data", disk / "data", "--listen", self.peers[number]],
-                                    stderr=log)
-        self.stack.callback(node.wait)
-        self.stack.callback(node.kill)
-        return node
-
-    def command(self, *words):
-        return [*self.client, "--endpoints", ",".join(self.peers), *words]
-
-    def logctl(self, *words):
-        return subprocess.run(self.command(*words), stdout=subprocess.PIPE, check=True).stdout
-
-    def wait_until_formed(self):
-        deadline = time.monotonic() + 120
-        while b"can lose 1" not in subprocess.run(self.command("cluster", "status"),
-                                                  capture_output=True, check=False).stdout:
-            if time.monotonic() > deadline:
-                sys.exit(f"the cluster did not form:\n{self.logs()}")
-            time.sleep(0.2)
+            output_of(run("mount", "-t", "tmpfs", f"-osize={arguments.disk_mib}m", "none", disk))
+            self.callback(run, "umount", disk)
+            node.data, node.flags = disk / "data", node.flags + peers
+            node.spawn()
+        self.wait_until_replicated()
 
     def shards(self, stream):
-        return json.loads(self.logctl("streams", "describe", stream, "-o", "json"))["shards"]
+        return self.logctl_json("streams", "describe", stream)[0]["shards"]
 
     def evicted(self):
         return sum(shard["start_offset"] for stream in LOG_STREAMS for shard in self.shards(stream))
 
     def within_limits(self):
-        # The exit status is not 0 while a disk is full.
-        stats = [subprocess.run([*self.client, "--endpoints", peer, "stat", "-o", "json"],
-                                stdout=subprocess.PIPE, check=False).stdout for peer in self.peers]
-        limits = [json.loads(stat)["disk_limit"] for stat in stats]
+        limits = [stat_of(node)["disk_limit"] for node in self.nodes]
         return all(limit["used_bytes"] <= limit["limit_bytes"] for limit in limits)
 
     def percent_used(self):
         return [100 * usage.used / usage.total for usage in map(shutil.disk_usage, self.disks)]
 
     def logs(self):
-        return "".join(disk.with_suffix(".log").read_text() for disk in self.disks)
+        """Returns what the nodes have printed in all their runs."""
+        return "".join(node.log_file.read_text() for node in self.nodes)
+
+
+def stat_of(node):
+    """Returns {} without a reply. Ignores the exit code, which is not 0 while a disk is full."""
+    return json.loads(node.run_logctl("stat", "-o", "json").stdout or "{}")
 
 
 def digest_of(lines):
@@ -108,15 +86,12 @@ def digest_of(lines):
     return sum(int.from_bytes(hashlib.sha256(line).digest(), "big") for line in lines)
 
 
-def write(cluster, arguments, stack):
+def write(cluster, arguments):
     """Returns the digest of the protected lines, and the samples of disk usage from 75% on."""
     cluster.logctl("streams", "create", "orders")
-    writers = {}
-    for stream in ["orders", *LOG_STREAMS]:
-        writers[stream] = subprocess.Popen(
-            cluster.command("-q", "append", stream, "--create", "--multiline", "off"),
-            stdin=subprocess.PIPE)
-        stack.callback(writers[stream].kill)
+    writers = {stream: cluster.spawn_logctl("-q", "append", stream, "--create", "--multiline",
+                                            "off", stdin=subprocess.PIPE, text=False)
+               for stream in ["orders", *LOG_STREAMS]}
     generator = random.Random(1)
     written = protected = digest = 0
     samples = []
@@ -140,35 +115,35 @@ def write(cluster, arguments, stack):
         time.sleep(max(0, due - time.monotonic()))
     for stream, writer in writers.items():
         writer.stdin.close()
-        if writer.wait() != 0:
-            sys.exit(f"the appends to {stream} failed:\n{cluster.logs()}")
-    print(f"wrote {written / 10**6:.0f} MB at {written / 10**6 / (time.monotonic() - began):.1f} MB/s, "
+        assert writer.wait() == 0, f"the appends to {stream} failed"
+    rate = written / 10**6 / (time.monotonic() - began)
+    print(f"wrote {written / 10**6:.0f} MB at {rate:.1f} MB/s, "
           f"{protected / 10**6:.0f} MB of them protected")
     return digest, samples
 
 
 def evicted_by_foreign_files(cluster):
-    deadline = time.monotonic() + 60
-    while not cluster.within_limits() and time.monotonic() < deadline:
-        time.sleep(0.2)
+    wait_until(cluster.within_limits)
     # A request that was sent just before may still take effect.
     time.sleep(2)
     before = cluster.evicted()
     for disk in cluster.disks:
         with open(disk / "foreign", "wb") as file:
             os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disk).free - 2**20)
+    # The nodes get time in which they could evict.
     time.sleep(3)
     return cluster.evicted() - before
 
 
-def run(arguments, stack):
-    cluster = Cluster(arguments, stack, ["--limits-disk", "80%", f"--search-index={arguments.search_index}",
-                                         "--streams-evict", f"after:{arguments.min_age}"])
-    cluster.wait_until_formed()
-    digest, samples = write(cluster, arguments, stack)
+def measure(cluster, arguments):
+    cluster.start_on_disks(arguments, "--limits-disk", "80%",
+                           f"--search-index={arguments.search_index}",
+                           "--streams-evict", f"after:{arguments.min_age}")
+    digest, samples = write(cluster, arguments)
     # A node logs this as soon as it finds no room for a segment, before it refuses an append.
     refusals = cluster.logs().count("not enough disk space")
-    with subprocess.Popen(cluster.command("read", "orders", "-o", "raw"), stdout=subprocess.PIPE) as reader:
+    with cluster.spawn_logctl("read", "orders", "-o", "raw", stdout=subprocess.PIPE,
+                              text=False) as reader:
         intact = digest_of(reader.stdout) == digest
     evicted = cluster.evicted()
     foreign = evicted_by_foreign_files(cluster)
@@ -184,16 +159,17 @@ def run(arguments, stack):
         sys.exit(cluster.logs())
 
 
-def run_in_namespace(arguments, work):
+def run_in_namespace(arguments, work, kind=DiskCluster):
+    """Starts this program again in a mount namespace, where it calls `work` with a new cluster."""
     if not arguments.in_namespace:
         probe = [*UNSHARE, "mount", "-t", "tmpfs", "none", tempfile.gettempdir()]
-        if not shutil.which("unshare") or subprocess.run(probe, check=False).returncode != 0:
+        if missing("unshare") or run(*probe).returncode != 0:
             print("skipped: cannot mount a tmpfs in a private namespace")
-            sys.exit(77)
-        os.execvp("unshare", [*UNSHARE, sys.executable, "-B", *sys.argv, "--in-namespace"])
-    with contextlib.ExitStack() as stack:
-        work(arguments, stack)
+            sys.exit(SKIPPED)
+        os.execvp("unshare", [*UNSHARE, sys.executable, *sys.orig_argv[1:], "--in-namespace"])
+    with kind(arguments.programs) as cluster:
+        work(cluster, arguments)
 
 
 if __name__ == "__main__":
-    run_in_namespace(parse_arguments(), run)
+    run_in_namespace(parse_arguments(), measure)

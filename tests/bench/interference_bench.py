@@ -1,12 +1,12 @@
-#!/usr/bin/env -S python3 -B
 """Measures how much other work on a node delays appends.
 
-    tests/bench/interference_bench.py build/release/bin
-    tests/bench/interference_bench.py old/bin new/bin --rows nothing,tails:1000 --prepared /var/tmp/prepared
+    python3 -Bm tests.bench.interference_bench build/release/bin
+    python3 -Bm tests.bench.interference_bench old/bin new/bin --rows nothing,tails:1000 \\
+        --prepared /var/tmp/prepared
 
 A producer appends 2,000 records of 100 bytes per second on a schedule. Latency is measured from the
-scheduled time, so a stall counts for every append that it delays. Each run starts new nodes on a copy
-of prepared data, and beside the appends it runs one of these:
+scheduled time, so a stall counts for every append that it delays. Each run starts new nodes on a
+copy of prepared data, and beside the appends it runs one of these:
 
   nothing
   compression  the nodes compress a backlog of JSON records
@@ -19,10 +19,10 @@ of prepared data, and beside the appends it runs one of these:
   backup       a node writes a scheduled backup to the same disk, at the default rate
   snapshot     an empty node receives compressed segments
 
-Readers and the empty node stand for other machines, so they run at nice 19, and that node stores its
-data in /dev/shm. A run is valid only if the work had begun before the measurement, advanced during it,
-and was unfinished at its end. Otherwise it is marked, and the exit code is 1. The table also has the
-progress of the work, because starving it would be an easy way to keep appends fast.
+Readers and the empty node stand for other machines, so they run at nice 19, and that node stores
+its data in /dev/shm. A run is valid only if the work had begun before the measurement, advanced
+during it, and was unfinished at its end. Otherwise it is marked, and the exit code is 1. The table
+also has the progress of the work, because starving it would be an easy way to keep appends fast.
 """
 
 import collections
@@ -41,16 +41,19 @@ import threading
 import time
 import typing
 
-import search_data
-from append_rig import (Rig, make_parser, medians, print_run, print_table, result_of, rotated, run_flags,
-                        set_up_process, wait_until)
+from tests.bench import search_data
+from tests.bench.append_rig import (Rig, make_parser, medians, print_run, print_table,
+                                    process_seconds, result_of, rotated, run_flags, set_up_process)
+from tests.harness import wait_until
 
 RECORD_BYTES = 100
-# More than the threads of a reader write to wake each other, so that its output shows that it is ready.
+# More than the threads of a reader write to wake each other, so that its output shows that it is
+# ready.
 FIRST_RECORD_BYTES = 2000
 NICE = ["nice", "-n", "19"]
 NO_COMPRESSION = ["--compress-segments=false", "--search-index=false"]
-# The prepared records repeat after this many bytes, which is too far apart for compression to notice.
+# The prepared records repeat after this many bytes, which is too far apart for compression to
+# notice.
 CHUNK_BYTES = 16_000_000
 SECRET = "hunter2"
 # Its matches are spread evenly, so their number shows how far a search has come.
@@ -59,17 +62,18 @@ PATTERN = '~"[a-f]{7}[0-9]"'
 
 def json_chunk():
     records = search_data.service_log(CHUNK_BYTES // 480, 1, time.time() - 3600, time.time())
-    return "".join(json.dumps(record, separators=(",", ":")) + "\n" for record in [{"msg": SECRET}, *records])
+    return "".join(json.dumps(record, separators=(",", ":")) + "\n"
+                   for record in [{"msg": SECRET}, *records])
 
 
 def dense_chunk():
-    """Returns lines that only compress to half of their size. A snapshot of JSON records would end too soon."""
+    """Returns lines that only compress by half. A snapshot of JSON records would end too soon."""
     draw = random.Random(1)
     return "".join(draw.randbytes(4000).hex() + "\n" for _ in range(CHUNK_BYTES // 8000))
 
 
 def prepare(options, kind):
-    """Returns a directory of nodes whose stream `old` has "plain", "compressed" or "dense" records."""
+    """Returns a directory of nodes whose stream `old` has plain, compressed or dense records."""
     prepared = options.prepared / f"{kind}-{options.nodes}-{options.data_mb}"
     if prepared.exists():
         return prepared
@@ -78,13 +82,13 @@ def prepare(options, kind):
     with Rig(options.builds[0], options.prepared, flags) as rig:
         rig.start(options.nodes)
         rig.logctl("streams", "create", "old", "--shards", "1", "--retention", "forever")
-        chunk, megabytes = (dense_chunk(), 2 * options.data_mb) if kind == "dense" else (json_chunk(), options.data_mb)
+        chunk, megabytes = (dense_chunk(), 2 * options.data_mb) if kind == "dense" else (
+            json_chunk(), options.data_mb)
         for _ in range(megabytes * 10**6 // CHUNK_BYTES):
             rig.logctl("append", "old", stdin=chunk)
         if kind != "plain":
             time.sleep(4)  # The last segment is sealed meanwhile.
-            while rig.metric("raft_group_waiting_segments"):
-                time.sleep(0.5)
+            rig.wait_until_compressed()
         for node in rig.nodes:
             node.stop()
         rig.directory.rename(prepared)
@@ -92,7 +96,7 @@ def prepare(options, kind):
 
 
 def create_live_stream(rig):
-    """Puts the stream `live` into an empty group, so that its log is the same with all prepared data."""
+    """Puts the stream `live` into an empty group, so that prepared data does not change its log."""
     while True:
         rig.logctl("streams", "create", "live", "--shards", "1")
         if rig.groups_of("live") != rig.groups_of("old"):
@@ -101,7 +105,7 @@ def create_live_stream(rig):
 
 
 def evict_from_page_cache(directory):
-    """Background work usually finds its segments on the disk only, whereas a fresh copy is cached."""
+    """Background work usually finds its segments on the disk only, but a fresh copy is cached."""
     for path in directory.rglob("*.seg"):
         with path.open("rb") as segment:
             os.posix_fadvise(segment.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -111,7 +115,8 @@ def wait_for_calm_disk(directory):
     """Returns once no sync has stalled for a while, or after 15 s on a disk that is always slow.
 
     Preparing a run frees hundreds of megabytes of the page cache. A virtual machine with free page
-    reporting returns a part of them to its host every two seconds, which can stop its disk for 100 ms.
+    reporting returns a part of them to its host every two seconds, which can stop its disk for 100
+    ms.
     """
     with tempfile.TemporaryFile(dir=directory) as probe:
         begun = stalled = time.monotonic()
@@ -140,15 +145,12 @@ def megabytes_in(directory):
 
 
 def start_nice(rig, command, stdout=subprocess.DEVNULL):
-    process = subprocess.Popen([*NICE, *command], stdout=stdout)
-    rig.callback(process.wait)
-    rig.callback(process.kill)
-    return process
+    return rig.spawn(*NICE, *command, stdout=stdout)
 
 
 @dataclasses.dataclass
 class Work:
-    """Work that has begun. It is examined only before and after a measurement, so as not to disturb it."""
+    """Work that has begun. It is not examined during a measurement, so as not to disturb it."""
 
     # Returns the amount that is done so far.
     done: typing.Callable[[], float]
@@ -156,12 +158,13 @@ class Work:
 
 
 def rewriting(rig, backlog):
-    """Counts the bytes that the nodes read in all passes over a segment, because a run finishes too few segments."""
+    """Counts the bytes read in all passes over a segment, because a run finishes few segments."""
     before, (group,) = megabytes_read(rig.nodes), rig.groups_of("old")
 
     def is_unfinished():
         return rig.metric(backlog, f'group="{group}"') > 0
-    wait_until(lambda: megabytes_read(rig.nodes) > before + 2 and is_unfinished(), f"there is work on {backlog}")
+    wait_until(lambda: megabytes_read(rig.nodes) > before + 2 and is_unfinished(),
+               f"there is work on {backlog}", 90)
     return Work(lambda: megabytes_read(rig.nodes), is_unfinished)
 
 
@@ -180,7 +183,7 @@ def searches(rig, count=2):
     def repeat(number):
         command = [*NICE, *rig.command("read", "old", "--query", PATTERN, "-o", "json")]
         while not ending.is_set():
-            with subprocess.Popen(command, stdout=subprocess.PIPE) as running[number]:
+            with rig.spawn(*command, stdout=subprocess.PIPE, text=False) as running[number]:
                 while not ending.is_set() and (lines := running[number].stdout.read1()):
                     matches[number] += lines.count(b"\n")
             if running[number].returncode != 0:
@@ -196,15 +199,17 @@ def searches(rig, count=2):
     for thread in threads:
         thread.start()
     rig.callback(stop)
-    wait_until(lambda: all(matches), "every search has a match")
+    wait_until(lambda: all(matches), "every search has a match", 90)
     return Work(lambda: sum(matches), lambda: all(thread.is_alive() for thread in threads))
 
 
 def readers(rig, count, command):
-    """Runs copies of a command that prints a line for each record. The progress is that of the slowest."""
-    # Collecting all output would be a load of its own. The lines of one reader calibrate the bytes of the others.
+    """Runs copies of a command that prints a line per record. The progress is the slowest's."""
+    # Collecting all output would be a load of its own. The lines of one reader calibrate the bytes
+    # of the others.
     output = rig.enter_context(tempfile.NamedTemporaryFile(dir="/dev/shm"))
-    processes = [start_nice(rig, command, output), *(start_nice(rig, command) for _ in range(count - 1))]
+    processes = [start_nice(rig, command, output),
+                 *(start_nice(rig, command) for _ in range(count - 1))]
 
     def written():
         return [io_bytes(process, "wchar") for process in processes]
@@ -212,7 +217,8 @@ def readers(rig, count, command):
     def records():
         lines, sizes = pathlib.Path(output.name).read_bytes().count(b"\n"), written()
         return lines * min(sizes) / sizes[0]
-    wait_until(lambda: min(written()) > FIRST_RECORD_BYTES, "every reader has printed the first record")
+    wait_until(lambda: min(written()) > FIRST_RECORD_BYTES,
+               "every reader has printed the first record", 90)
     return Work(records, lambda: all(process.poll() is None for process in processes))
 
 
@@ -225,24 +231,24 @@ def formatted(rig, count=100):
 
 
 def http(rig, count=100):
-    node = rig.leader_of("live")
-    return readers(rig, count, ["curl", "-fsSN", f"http://{node.http_host}:{node.port()}"
-                                "/v1/streams/live/records?follow&last=1"])
+    url = rig.leader_of("live").url + "/v1/streams/live/records?follow&last=1"
+    return readers(rig, count, ["curl", "-fsSN", url])
 
 
 def kafka(rig, count=100):
-    return readers(rig, count, ["kcat", "-Cqu", "-b", rig.nodes[0].endpoint, "-t", "live", "-o", "beginning"])
+    return readers(rig, count, ["kcat", "-Cqu", "-b", rig.nodes[0].endpoint, "-t", "live", "-o",
+                                "beginning"])
 
 
 def backup(rig):
     store = rig.directory / "backups"
-    wait_until(lambda: megabytes_in(store) > 0.5, "the backup has begun")
+    wait_until(lambda: megabytes_in(store) > 0.5, "the backup has begun", 90)
     return Work(lambda: megabytes_in(store), lambda: not rig.status()["backup"]["exists"])
 
 
 def snapshot(rig):
-    """A second node joins as a learner. Of three nodes, one that leads neither stream is replaced."""
-    address = f"{rig.nodes[0].http_host}:0"
+    """A second node joins as a learner. Of three, one that leads neither stream is replaced."""
+    address = "127.0.0.1:0"
     if len(rig.nodes) > 1:
         leaders = rig.leader_of("live"), rig.leader_of("old")
         lost = next(node for node in reversed(rig.nodes) if node not in leaders)
@@ -250,12 +256,13 @@ def snapshot(rig):
         rig.nodes.remove(lost)
         address = lost.endpoint
     data = rig.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
-    start_nice(rig, [rig.programs / "logd", "--listen", address, "--data", data, "--log-level", "error",
-                     *rig.join_flags()])
+    start_nice(rig, [rig.programs / "logd", "--listen", address, "--data", data, "--log-level",
+                     "error", "--http", "127.0.0.1:0", "--join", rig.nodes[0].endpoint,
+                     "--token-file", rig.token])
 
     def is_transferring():
         return any(0 < node.get("percent_rebuilt", 0) < 99 for node in rig.status()["nodes"])
-    wait_until(is_transferring, "the transfer has begun")
+    wait_until(is_transferring, "the transfer has begun", 90)
     return Work(lambda: megabytes_read(rig.nodes), is_transferring)
 
 
@@ -277,11 +284,11 @@ def row_of(title):
 
 
 def totals(rig, work):
-    """Returns the time, and the counters whose rates are reported. Traffic is that of the whole machine."""
+    """Returns the time, and the counters whose rates are reported. Traffic is the machine's."""
     return time.monotonic(), {
-        # This is the clock that clock_getcpuclockid() returns on Linux.
-        "node cores": sum(time.clock_gettime(~node.process.pid << 3 | 2) for node in rig.nodes),
-        "loopback MB/s": int(re.search(r"\blo: *(\d+)", pathlib.Path("/proc/net/dev").read_text())[1]) / 1e6,
+        "node cores": sum(process_seconds(node.process) for node in rig.nodes),
+        "loopback MB/s":
+        int(re.search(r"\blo: *(\d+)", pathlib.Path("/proc/net/dev").read_text())[1]) / 1e6,
         **({"progress": work.done()} if work else {})}
 
 
@@ -301,7 +308,7 @@ def measure(options, programs, title):
         rig.start(options.nodes)
         create_live_stream(rig)
         work = row.begin(rig, *map(int, title.split(":")[1:]))
-        producer = rig.start_appends("live", "--rate", str(options.rate), "--size", str(RECORD_BYTES),
+        producer = rig.start_appends("live", "--rate", options.rate, "--size", RECORD_BYTES,
                                      "--in-flight", "65536", *run_flags(options))
         time.sleep(options.warm_up)
         begun, before = totals(rig, work)
@@ -322,7 +329,8 @@ def report(options, runs, faults):
                 line["unit"] = row_of(title).unit
             if "nothing" in options.rows:
                 alone = medians(runs["nothing", programs])
-                line |= {f"{name} ratio": line[f"{name}, ms"] / alone[f"{name}, ms"] for name in ("p50", "p99")}
+                line |= {f"{name} ratio": line[f"{name}, ms"] / alone[f"{name}, ms"]
+                         for name in ("p50", "p99")}
             if (title, programs) in faults:
                 line["INVALID"] = faults[title, programs]
             table.append(line)
@@ -334,8 +342,10 @@ def main():
     parser.add_argument("--rows", type=lambda text: text.split(","),
                         default="nothing,compression,searches,tails,purge,backup,snapshot")
     parser.add_argument("--rate", type=int, default=2000, help="appends per second [2000]")
-    parser.add_argument("--data-mb", type=int, default=500, help="to prepare; raise it if work ends early [500]")
-    parser.add_argument("--prepared", type=pathlib.Path, help="keep the prepared data here, and reuse it")
+    parser.add_argument("--data-mb", type=int, default=500,
+                        help="to prepare; raise it if work ends early [500]")
+    parser.add_argument("--prepared", type=pathlib.Path,
+                        help="keep the prepared data here, and reuse it")
     options = parser.parse_args()
     if unknown := {title.partition(":")[0] for title in options.rows} - ROWS.keys():
         parser.error(f"unknown row {unknown.pop()}; there are: {', '.join(ROWS)}")
@@ -350,7 +360,8 @@ def main():
             for title in options.rows:
                 for programs in rotated(options.builds, turn):
                     figures, fault = measure(options, programs, title)
-                    print_run(f"{title}, {programs}" + (f", INVALID ({fault})" if fault else ""), figures)
+                    print_run(f"{title}, {programs}" + (f", INVALID ({fault})" if fault else ""),
+                              figures)
                     runs[title, programs].append(figures)
                     if fault:
                         faults[title, programs] = fault

@@ -1,8 +1,9 @@
 """Runs the threads of child processes one at a time with ptrace(2), and reports their system calls.
 
-A thread runs until it sleeps in the kernel. A thread that it wakes meanwhile is held at the end of its
-system call. Waiting for the disk does not count as sleeping. So the order of events depends neither on
-the speed of the machine nor on its load: no lock is contended, and no wakeups coincide by chance.
+A thread runs until it sleeps in the kernel. A thread that it wakes meanwhile is held at the end of
+its system call. Waiting for the disk does not count as sleeping. So the order of events depends
+neither on the speed of the machine nor on its load: no lock is contended, and no wakeups coincide
+by chance.
 """
 
 import contextlib
@@ -12,7 +13,7 @@ import pathlib
 import signal
 import struct
 
-from append_rig import threads_of
+from tests.bench.append_rig import threads_of
 
 # From <linux/ptrace.h> and <linux/wait.h>.
 SYSCALL, SEIZE, INTERRUPT, GET_SYSCALL_INFO = 24, 0x4206, 0x4207, 0x420E
@@ -30,7 +31,7 @@ def ptrace(request, thread, address=0, data=0):
 
 
 class Thread:
-    """A traced thread. It is held, asleep or gone, except during run() and just after it was woken."""
+    """A traced thread. It is held, asleep or gone, except in run() and just after it was woken."""
 
     def __init__(self, process, number):
         self.process, self.number = process, number
@@ -41,14 +42,16 @@ class Thread:
         self.wait()
 
     def name_and_state(self):
-        name, _, rest = os.pread(self.stat.fileno(), 64, 0).decode().partition("(")[2].rpartition(") ")
+        name, _, rest = os.pread(self.stat.fileno(), 64,
+                                 0).decode().partition("(")[2].rpartition(") ")
         return name, rest[0]
 
     def wait(self):
         _, status = os.waitpid(self.number, WALL)
         self.is_held = os.WIFSTOPPED(status)
         self.is_gone = not self.is_held
-        # Resuming would discard the signal, and a thread that has crashed would then repeat its fault forever.
+        # Resuming would discard the signal, and a thread that has crashed would then repeat its
+        # fault forever.
         assert self.is_gone or os.WSTOPSIG(status) & 0x7F == signal.SIGTRAP, \
             f"{self.process.args[0]} received signal {os.WSTOPSIG(status)}"
 
@@ -82,7 +85,7 @@ class Lockstep(contextlib.AbstractContextManager):
         self.signals = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD])
 
     def attach(self, process):
-        """Takes over the threads that are not traced yet. Raises PermissionError if ptrace is forbidden."""
+        """Takes over the untraced threads. Raises PermissionError if ptrace is forbidden."""
         threads = self.threads.setdefault(process, {})
         for number in threads_of(process):
             if number not in threads:
@@ -93,7 +96,7 @@ class Lockstep(contextlib.AbstractContextManager):
                         raise
 
     def next_thread(self):
-        """Returns the first thread that can run, in the order in which the processes were attached."""
+        """Returns the first thread that can run, in the order in which processes were attached."""
         while True:
             for process, threads in self.threads.items():
                 self.attach(process)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares the cost of rebuilding a wiped node at feature levels 1 and 2.
 
 An older logd creates the cluster, so that it starts at level 1. The programs under test then load
@@ -7,17 +6,15 @@ of all three nodes. The disks are those of disk_limit_bench.py.
 """
 
 import argparse
-import json
-import os
 import pathlib
 import random
 import re
 import shutil
-import subprocess
-import sys
 import time
 
-from disk_limit_bench import Cluster, run_in_namespace
+from tests.bench.append_rig import process_seconds
+from tests.bench.disk_limit_bench import run_in_namespace, stat_of
+from tests.harness import output_of, run, wait_until
 
 VICTIM = 2
 
@@ -36,83 +33,75 @@ def parse_arguments():
 def json_lines(generator, count):
     pick, number = generator.choice, generator.randrange
     return "".join(
-        f'{{"level":"{pick(["info"] * 8 + ["warn", "error"])}","service":"{pick(["cart", "search", "pay"])}",'
-        f'"host":"web-{number(40)}.eu-west-1.example.com","method":"{pick(["GET", "GET", "POST"])}",'
+        f'{{"level":"{pick(["info"] * 8 + ["warn", "error"])}",'
+        f'"service":"{pick(["cart", "search", "pay"])}",'
+        f'"host":"web-{number(40)}.eu-west-1.example.com",'
+        f'"method":"{pick(["GET", "GET", "POST"])}",'
         f'"path":"/api/v2/orders/{number(10**6)}","status":{pick([200, 200, 200, 404, 503])},'
         f'"duration_ms":{number(900)},"request_id":"{generator.getrandbits(64):016x}",'
         f'"msg":"request completed for user {number(50000)} after {number(3)} retries"}}\n'
         for _ in range(count)).encode()
 
 
-def groups_of(cluster, node):
-    stat = subprocess.run([*cluster.client, "--endpoints", cluster.peers[node], "stat", "-o", "json"],
-                          capture_output=True, check=False)
-    return json.loads(stat.stdout)["groups"] if stat.stdout else []
-
-
 def wait_until_settled(cluster):
-    deadline = time.monotonic() + 1200
-    while time.monotonic() < deadline:
-        first, *others = (groups_of(cluster, node) for node in range(3))
-        if first and all(len(groups) == len(first) and all(
-                group["applied_index"] >= model["applied_index"] and len(group["voters"]) == 3
-                and not group["learners"] and not group["waiting_segments"]
-                for group, model in zip(groups, first)) for groups in [first, *others]):
-            return
-        time.sleep(0.5)
-    sys.exit(f"the nodes did not settle:\n{cluster.logs()}")
+    def is_settled():
+        # More frequent requests would add to the CPU time that is measured.
+        time.sleep(0.4)
+        first, *others = (stat_of(node).get("groups", []) for node in cluster.nodes)
+        return first and all(len(groups) == len(first) and all(
+            group["applied_index"] >= model["applied_index"] and len(group["voters"]) == 3
+            and not group["learners"] and not group["waiting_segments"]
+            for group, model in zip(groups, first)) for groups in [first, *others])
+    wait_until(is_settled, "the nodes have settled", 1200)
 
 
 def cpu_seconds(nodes):
-    stats = (pathlib.Path(f"/proc/{node.pid}/stat").read_text().split() for node in nodes)
-    return sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf("SC_CLK_TCK")
+    return sum(process_seconds(node.process) for node in nodes)
 
 
 def bytes_received(node):
-    sockets = subprocess.run(["ss", "-tinpO"], stdout=subprocess.PIPE, text=True, check=True).stdout
-    return sum(map(int, re.findall(rf"pid={node.pid},.*bytes_received:(\d+)", sockets)))
-
-
-def stop(cluster, node):
-    cluster.nodes[node].terminate()
-    cluster.nodes[node].wait()
+    sockets = output_of(run("ss", "-tinpO"))
+    return sum(map(int, re.findall(rf"pid={node.process.pid},.*bytes_received:(\d+)", sockets)))
 
 
 def rebuild(cluster, level):
-    stop(cluster, VICTIM)
-    shutil.rmtree(cluster.disks[VICTIM] / "data")
+    cluster.nodes[VICTIM].stop()
+    shutil.rmtree(cluster.nodes[VICTIM].data)
     # The unused ends of active segments are zeros, which nobody would send.
-    stored = sum(len(path.read_bytes().rstrip(b"\0")) for path in cluster.disks[0].glob("data/groups/*/*.seg"))
+    stored = sum(len(path.read_bytes().rstrip(b"\0"))
+                 for path in cluster.disks[0].glob("data/groups/*/*.seg"))
     began, before = time.monotonic(), cpu_seconds(cluster.nodes[:VICTIM])
-    cluster.nodes[VICTIM] = cluster.start(VICTIM)
+    cluster.nodes[VICTIM].spawn()
     wait_until_settled(cluster)
     cpu, sent = cpu_seconds(cluster.nodes) - before, bytes_received(cluster.nodes[VICTIM])
-    print(f"level {level}: {time.monotonic() - began:.1f} s, {cpu:.1f} CPU s; sent {sent / 1e6:.0f} MB, "
-          f"{sent / stored:.2f} times the {stored / 1e6:.0f} MB stored", flush=True)
+    print(f"level {level}: {time.monotonic() - began:.1f} s, {cpu:.1f} CPU s; "
+          f"sent {sent / 1e6:.0f} MB, {sent / stored:.2f} times the {stored / 1e6:.0f} MB stored",
+          flush=True)
     return cpu
 
 
-def main(arguments, stack):
-    cluster = Cluster(argparse.Namespace(**{**vars(arguments), "programs": arguments.level_1_programs}), stack, [])
-    cluster.wait_until_formed()
-    cluster.server[0], cluster.client[0] = arguments.programs / "logd", arguments.programs / "logctl"
-    for node in range(3):
-        stop(cluster, node)
-        cluster.nodes[node] = cluster.start(node)
-    cluster.wait_until_formed()
+def main(cluster, arguments):
+    programs, cluster.programs = cluster.programs, arguments.level_1_programs.resolve()
+    cluster.start_on_disks(arguments)
+    cluster.programs = programs
+    for node in cluster.nodes:
+        node.stop()
+        node.program = programs / "logd"
+        node.spawn()
+    cluster.wait_until_replicated()
     cluster.logctl("streams", "create", "app")
     # The records repeat, but too far apart for compression to notice.
     lines = json_lines(random.Random(1), 400_000)
     rounds = max(1, round(arguments.total_mb * 1e6 / len(lines)))
     for _ in range(rounds):
-        subprocess.run(cluster.command("-q", "append", "app"), input=lines, check=True)
+        cluster.logctl("-q", "append", "app", stdin=lines, text=False)
     wait_until_settled(cluster)
     print(f"loaded {rounds * 400_000} records, {rounds * len(lines) / 1e6:.0f} MB", flush=True)
     old = rebuild(cluster, 1)
     cluster.logctl("cluster", "finalize", "--yes")
     print(f"level 2 takes {rebuild(cluster, 2) / old:.3f} of the CPU time of level 1", flush=True)
-    stop(cluster, VICTIM)
-    subprocess.run([cluster.client[0], "verify", cluster.disks[VICTIM] / "data"], check=True)
+    cluster.nodes[VICTIM].stop()
+    print(output_of(cluster.run(programs / "logctl", "verify", cluster.nodes[VICTIM].data)))
 
 
 if __name__ == "__main__":

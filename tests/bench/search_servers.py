@@ -10,20 +10,17 @@ import itertools
 import json
 import os
 import pathlib
-import socket
+import shutil
 import subprocess
-import sys
 import time
 import urllib.parse
 
+from tests.bench.append_rig import DEFAULT_MEMORY, memory_mib, process_seconds
+from tests.harness import free_port, wait_until
+from tests.harness.network import status_of
+
 # Stands for the half hour after which a node compresses its newest records.
 SEAL_SECONDS = 15
-
-
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 def bytes_in(directory):
@@ -33,7 +30,7 @@ def bytes_in(directory):
 
 
 def batches_of(path, streams):
-    """Yields a stream and some of its lines: 2,000 in all, or about 100 for each stream, at a time."""
+    """Yields a stream and some of its lines: 2,000 in all, or about 100 per stream, at a time."""
     with open(path) as lines:
         while chunk := list(itertools.islice(lines, max(2000, 100 * streams))):
             batches = collections.defaultdict(list)
@@ -44,7 +41,8 @@ def batches_of(path, streams):
 
 def loki_push(stream, lines):
     def nanos(line):
-        return f"""{round(1000 * datetime.datetime.fromisoformat(line.split('"', 4)[3]).timestamp())}000000"""
+        moment = datetime.datetime.fromisoformat(line.split('"', 4)[3])
+        return f"{round(1000 * moment.timestamp())}000000"
     return json.dumps({"streams": [{"stream": {"service_name": stream},
                                     "values": [[nanos(line), line] for line in lines]}]})
 
@@ -54,33 +52,32 @@ def numbers_in(reply, question):
     if not question.column:
         return [len(reply.splitlines())]
     rows = [row for row in map(json.loads, reply.splitlines()) if "others" not in row]
-    return [float(next(cells[name] for name in (question.column, "records", "count", "hits") if name in cells))
+    return [float(next(cells[name] for name in (question.column, "records", "count", "hits")
+                       if name in cells))
             for cells in (row.get("fields", row) for row in rows)]
 
 
 class Server:
-    def __init__(self, name, directory):
-        self.name, self.directory, self.port = name, os.path.join(directory, name), free_port()
+    def __init__(self, name, cluster):
+        self.name, self.cluster, self.port = name, cluster, free_port()
+        self.directory = str(cluster.directory / name)
         self.is_loaded = os.path.exists(self.directory)
 
-    def start(self, command, ready):
-        self.started_with = command, ready
-        self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
-        while self.process.poll() is None:
-            try:
-                return self.get(ready)
-            except OSError:
-                time.sleep(0.05)
-        sys.exit(f"{command[0]} has exited")
+    def wait_for(self, path):
+        def is_ready():
+            assert self.process.poll() is None, f"{self.name} has exited"
+            return status_of(f"http://127.0.0.1:{self.port}{path}") == 200
+        wait_until(is_ready, f"{self.name} is ready", 1800)
 
     def stop(self):
         self.process.terminate()
         self.process.wait()
 
     def forget_searches(self):
-        """Drops the caches, and the in-memory indexes that Lignum stops extending ten minutes after a search."""
+        """Drops the caches, and the indexes that Lignum extends for ten minutes after a search."""
         self.stop()
-        self.start(*self.started_with)
+        self.start()
+        # The work that follows a start must not count as that of the search.
         time.sleep(1)
 
     def connect(self):
@@ -100,38 +97,43 @@ class Server:
     def load(self, path, options):
         connection, due = self.connect(), time.monotonic()
         for stream, lines in batches_of(path, options.streams):
-            route, body, kind = ((self.LOKI, loki_push(stream, lines), "json") if options.as_lines else
-                                 (self.JSON.format(stream), "\n".join(lines), "x-ndjson"))
-            self.exchange(connection, "POST", route, body.encode(), {"Content-Type": f"application/{kind}"})
+            route, body, kind = ((self.LOKI, loki_push(stream, lines), "json") if options.as_lines
+                                 else (self.JSON.format(stream), "\n".join(lines), "x-ndjson"))
+            self.exchange(connection, "POST", route, body.encode(),
+                          {"Content-Type": f"application/{kind}"})
             due += len(body) / 1e6 / options.rate
             time.sleep(max(0, due - time.monotonic()))
         self.wait_until_compressed()
 
     def cpu_seconds(self):
-        # The clock that clock_getcpuclockid() returns on Linux. It includes threads that have ended.
-        return time.clock_gettime(~self.process.pid << 3 | 2)
+        return process_seconds(self.process)
 
     def peak_memory(self):
-        with open(f"/proc/{self.process.pid}/status") as status:
-            return next(int(line.split()[1]) >> 10 for line in status if line.startswith("VmHWM"))
+        return memory_mib(self.process, "VmHWM")
 
 
 class Lignum(Server):
     JSON = "/v1/streams/{}/records"
     LOKI = "/loki/api/v1/push"
 
-    def __init__(self, name, directory, binaries, seals=True):
-        super().__init__(name, directory)
-        endpoint = f"127.0.0.1:{free_port()}"
-        self.logctl = [f"{binaries}/logctl", "--endpoints", endpoint]
-        self.start([f"{binaries}/logd", "--data", self.directory, "--listen", endpoint, "--http",
-                    f"127.0.0.1:{self.port}", "--seal-after", f"{SEAL_SECONDS}s" if seals else "1d"], "/readyz")
+    def __init__(self, name, cluster, programs, seals=True):
+        super().__init__(name, cluster)
+        self.programs = programs
+        self.node = cluster.add_node(
+            "--data", self.directory, "--seal-after", f"{SEAL_SECONDS}s" if seals else "1d",
+            join=False, http_port=self.port, programs=programs, env=DEFAULT_MEMORY)
+        self.start()
+
+    def start(self):
+        self.process = self.node.spawn().process
+        self.wait_for("/readyz")
 
     def groups(self):
-        return json.loads(subprocess.check_output(self.logctl + ["stat", "-o", "json"]))["groups"]
+        return self.node.logctl_json("stat", login=[], programs=self.programs)[0]["groups"]
 
     def wait_until_compressed(self):
         time.sleep(SEAL_SECONDS + 4)
+        # More frequent requests would add to the CPU time that is measured.
         while any(group.get("waiting_segments") for group in self.groups()):
             time.sleep(2)
 
@@ -149,21 +151,28 @@ class VictoriaLogs(Server):
     JSON = "/insert/jsonline?_stream_fields=app&_msg_field=msg&_time_field=time"
     LOKI = "/insert/loki/api/v1/push?_msg_field=msg"
 
-    def __init__(self, directory, binary):
-        super().__init__("VictoriaLogs", directory)
-        self.start([binary, f"-storageDataPath={self.directory}", "-retentionPeriod=10y",
-                    f"-httpListenAddr=127.0.0.1:{self.port}"], "/health")
+    def __init__(self, cluster, binary):
+        super().__init__("VictoriaLogs", cluster)
+        self.binary = os.path.abspath(shutil.which(binary) or binary)
+        self.start()
+
+    def start(self):
+        self.process = self.cluster.spawn(
+            self.binary, f"-storageDataPath={self.directory}", "-retentionPeriod=10y",
+            f"-httpListenAddr=127.0.0.1:{self.port}", stderr=subprocess.DEVNULL)
+        self.wait_for("/health")
 
     def wait_until_compressed(self):
         self.get("/internal/force_flush")
+        # Nothing tells when the flushed parts have been merged and written.
         time.sleep(6)
 
     def merge(self):
-        """Gives searches the best layout. It does not count as ingesting, because it is optional."""
+        """Gives searches the best layout. It is optional, so it does not count as ingesting."""
         self.get("/internal/force_merge")
+        # The merge begins in the background.
         time.sleep(1)
-        while "vl_active_force_merges 0" not in self.get("/metrics"):
-            time.sleep(1)
+        wait_until(lambda: "vl_active_force_merges 0" in self.get("/metrics"), seconds=3600)
 
     def ask(self, question):
         return numbers_in(self.get("/select/logsql/query", query=question.logsql), question)
@@ -172,16 +181,16 @@ class VictoriaLogs(Server):
 class ClickHouse(Server):
     """Runs in this process. It has the advantage of a typed column for each member, and of no HTTP.
 
-    It also loads all records with one statement. However, its table has no skipping index, so it scans a whole
-    column for a rare word or ID.
+    It also loads all records with one statement. However, its table has no skipping index, so it
+    scans a whole column for a rare word or ID.
     """
 
-    FEW_VALUES = {"level", "app", "service", "host", "pod", "region", "version", "thread", "method", "path",
-                  "user_agent", "tenant"}
+    FEW_VALUES = {"level", "app", "service", "host", "pod", "region", "version", "thread", "method",
+                  "path", "user_agent", "tenant"}
 
-    def __init__(self, directory):
+    def __init__(self, cluster):
         from chdb import session
-        super().__init__("ClickHouse", directory)
+        super().__init__("ClickHouse", cluster)
         self.session, self.spent = session.Session(self.directory), 0
 
     def stop(self):
@@ -198,7 +207,8 @@ class ClickHouse(Server):
 
     def type_of(self, name, value):
         if isinstance(value, dict):
-            return f"Tuple({', '.join(f'{key} {self.type_of(key, inner)}' for key, inner in value.items())})"
+            members = (f"{key} {self.type_of(key, inner)}" for key, inner in value.items())
+            return f"Tuple({', '.join(members)})"
         if name in self.FEW_VALUES:
             return "LowCardinality(String)"
         return {int: "UInt32", float: "Float64", str: "String"}[type(value)]
@@ -215,7 +225,8 @@ class ClickHouse(Server):
 
     def ask(self, question):
         # That cache would remember which rows matched in the previous round.
-        return numbers_in(self.run(f"FROM bench.logs {question.sql} SETTINGS use_query_condition_cache = 0"), question)
+        return numbers_in(self.run(
+            f"FROM bench.logs {question.sql} SETTINGS use_query_condition_cache = 0"), question)
 
     def cpu_seconds(self):
         return self.spent

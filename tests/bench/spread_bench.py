@@ -1,27 +1,24 @@
-#!/usr/bin/env python3
 """Measures how evenly a cluster with default settings spreads 100 streams over its nodes.
 
-    tests/bench/spread_bench.py build/release/bin --nodes 12
+    python3 -Bm tests.bench.spread_bench build/release/bin --nodes 12
 
 In the scenario "new", the streams are created once all nodes have run for a while. In "grown", the
 cluster first has three nodes, which already receive all streams. The pushes then continue while the
 other nodes join, so that the balancer can move the shards.
 
 The table has counts and CPU times, so a busy machine changes it little. A node's share is that of
-the log entries which it stores during a final series of equal pushes. The script fails if a node does
-not search, or stores over 1.3 times the average. docs/design/0061-growing-groups.md explains the rules.
+the log entries which it stores during a final series of equal pushes. The script fails if a node
+does not search, or stores over 1.3 times the average. docs/design/0061-growing-groups.md explains
+the rules.
 """
 
-import argparse
-import json
-import pathlib
 import re
 import statistics
 import sys
 import time
-import urllib.request
 
-from append_rig import Rig, print_run, print_table, set_up_process
+from tests.bench.append_rig import (Rig, parser_for, print_run, print_table, resolved,
+                                    set_up_process, thread_ms)
 
 STREAMS = 100
 # The labels select the shard, so this many pods reach all four shards of each stream.
@@ -31,30 +28,18 @@ SHARE_MAX = 1.3
 QUIET_SECONDS = 150
 
 
-def request(node, path, body=None):
-    message = urllib.request.Request(f"http://{node.http_host}:{node.port()}{path}", body,
-                                     {"Content-Type": "application/json"})
-    with urllib.request.urlopen(message, timeout=120) as reply:
-        return reply.read().decode()
-
-
 def push_to_all_shards(rig):
     for pod in range(PODS):
-        streams = [{"stream": {"app": f"app{i}", "pod": str(pod)}, "values": [[str(time.time_ns()), "a timeout"]]}
+        streams = [{"stream": {"app": f"app{i}", "pod": str(pod)},
+                    "values": [[str(time.time_ns()), "a timeout"]]}
                    for i in range(STREAMS)]
-        request(rig.nodes[0], "/loki/api/v1/push", json.dumps({"streams": streams}).encode())
+        rig.nodes[0].call("/loki/api/v1/push", {"streams": streams}, timeout=120).ok()
 
 
 def entries_of(node):
     """Returns the committed entries of the node's data groups."""
-    pattern = r'^lignum_raft_group_committed_entries_total{group="[1-9]\d*"} (\S+)$'
-    return sum(map(float, re.findall(pattern, request(node, "/metrics"), re.M)))
-
-
-def search_ms(node):
-    tasks = pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
-    return sum(int((task / "schedstat").read_text().split()[0])
-               for task in tasks if (task / "comm").read_text().startswith("search")) / 1e6
+    pattern = r'raft_group_committed_entries_total{group="[1-9]\d*"}'
+    return sum(value for name, value in node.metrics().items() if re.fullmatch(pattern, name))
 
 
 def increases(rig, figure, action):
@@ -71,7 +56,7 @@ def wait_until_settled(rig, quiet_seconds, meanwhile):
         assert time.monotonic() < deadline, "the cluster keeps changing"
         meanwhile()
         time.sleep(2)
-        balance, = rig.json("balance")
+        balance, = rig.logctl_json("balance")
         current = [group["replicas"] for group in balance["groups"]], balance["recent_moves"]
         if current != layout:
             layout, since = current, time.monotonic()
@@ -82,10 +67,12 @@ def measure(rig, scenario, options):
         rig.start(3)
         push_to_all_shards(rig)
     rig.start(options.nodes - len(rig.nodes))
-    wait_until_settled(rig, options.quiet, (lambda: push_to_all_shards(rig)) if scenario == "grown" else lambda: None)
+    wait_until_settled(rig, options.quiet, (lambda: push_to_all_shards(rig)) if scenario == "grown"
+                       else lambda: None)
     push_to_all_shards(rig)
     entries = increases(rig, entries_of, lambda: [push_to_all_shards(rig) for _ in range(3)])
-    times = increases(rig, search_ms, lambda: [request(node, "/v1/streams/*/counts?query=timeout") for node in rig.nodes])
+    times = increases(rig, lambda node: thread_ms(node.process, "search"), lambda: [
+        node.call("/v1/streams/*/counts?query=timeout", timeout=120).ok() for node in rig.nodes])
     return {"groups": len(rig.status()["groups"]) - 1,
             "fullest / average": max(entries) / statistics.mean(entries),
             "emptiest / average": min(entries) / statistics.mean(entries),
@@ -94,24 +81,28 @@ def measure(rig, scenario, options):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("builds", nargs="+", type=lambda text: pathlib.Path(text).resolve(), metavar="programs",
+    parser = parser_for(__doc__)
+    parser.add_argument("builds", nargs="+", type=resolved, metavar="programs",
                         help="the directory of logd and logctl")
     parser.add_argument("--nodes", type=int, default=12, help="at least 3 [12]")
-    parser.add_argument("--scenario", action="append", choices=["new", "grown"], help="may be repeated [both]")
+    parser.add_argument("--scenario", action="append", choices=["new", "grown"],
+                        help="may be repeated [both]")
     parser.add_argument("--quiet", type=float, default=QUIET_SECONDS,
-                        help=f"seconds without a change after which the cluster has settled [{QUIET_SECONDS}]")
-    parser.add_argument("--directory", default="/var/tmp", help="on a disk of at least 8 GiB [/var/tmp]")
+                        help=f"seconds without a change that count as settled [{QUIET_SECONDS}]")
+    parser.add_argument("--directory", default="/var/tmp",
+                        help="on a disk of at least 8 GiB [/var/tmp]")
     options = parser.parse_args()
     set_up_process()
     rows = []
     for programs in options.builds:
         for scenario in options.scenario or ["new", "grown"]:
             with Rig(programs, options.directory) as rig:
-                rows.append({"programs": programs, "scenario": scenario, **measure(rig, scenario, options)})
+                rows.append({"programs": programs, "scenario": scenario,
+                             **measure(rig, scenario, options)})
             print_run("run", rows[-1])
     print_table(rows)
-    if any(row["fullest / average"] > SHARE_MAX or row["nodes that search"] < options.nodes for row in rows):
+    if any(row["fullest / average"] > SHARE_MAX or row["nodes that search"] < options.nodes
+           for row in rows):
         sys.exit(f"a node does not search, or stores over {SHARE_MAX} times the average")
 
 

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Measures the cost of reads, tails and stream creation in a three-node cluster with many streams.
 
-    tests/bench/streams_bench.py build/release/bin --streams 10000
+    python3 -Bm tests.bench.streams_bench build/release/bin --streams 10000
 
 Every stream has four shards and one record; every hundredth record is an error. The table has the
 wall time of each operation, and its CPU time in the three nodes together and in logctl. CPU times
@@ -12,132 +11,71 @@ docs/design/history/measurements.md has results.
 import argparse
 import concurrent.futures
 import contextlib
-import http.client
 import json
 import os
-import pathlib
-import re
 import resource
 import select
 import statistics
 import subprocess
-import sys
-import tempfile
 import time
 
-
-def wait_until(condition, what, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out after {seconds} s waiting for {what}")
-        time.sleep(0.05)
-    return result
+from tests.bench.append_rig import DEFAULT_MEMORY
+from tests.harness import Cluster
+from tests.harness.network import open_url
+from tests.harness.process import cpu_seconds
 
 
 def expect(what, got, wanted):
-    if got != wanted:
-        sys.exit(f"{what}: got {str(got)[:500]}, expected {str(wanted)[:500]}")
+    assert got == wanted, f"{what}: got {str(got)[:500]}, expected {str(wanted)[:500]}"
 
 
-def cpu_seconds(process):
-    """The CPU time of all threads of a running process."""
-    tasks = pathlib.Path(f"/proc/{process.pid}/task")
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks.iterdir()) / 1e9
+def start(cluster, count):
+    """Returns the first node, to which all requests go."""
+    cluster.use_token, cluster.timeout = False, None
+    return cluster.start(count, env=DEFAULT_MEMORY)[0]
 
 
-class Cluster(contextlib.ExitStack):
-    """Nodes with new data directories on free ports. They are killed when the context ends."""
+@contextlib.contextmanager
+def events(node, path):
+    """Yields a function that returns the next server-sent event as (id, records)."""
+    with open_url(node.url + path, headers={"Accept": "text/event-stream"}, timeout=120) as reply:
+        expect(path[:200], reply.status, 200)
 
-    def __init__(self, programs):
-        super().__init__()
-        self.programs = pathlib.Path(programs)
-        self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
-        self.nodes = []
+        def next_event():
+            lines = list(iter(lambda: reply.readline().decode().rstrip("\n"), ""))
+            return (next(line[4:] for line in lines if line.startswith("id: ")),
+                    [json.loads(line[6:]) for line in lines if line.startswith("data: ")])
+        yield next_event
 
-    def spawn(self, command, **options):
-        process = subprocess.Popen(command, **options)
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
 
-    def start(self, count):
-        for number in range(count):
-            log = self.directory / f"log{number}"
-            join = ["--join", self.endpoint] if number else []
-            with log.open("wb") as output:
-                self.nodes.append(self.spawn(
-                    [self.programs / "logd", "--data", self.directory / f"data{number}", "--listen",
-                     "127.0.0.1:0", "--http", "127.0.0.1:0", *join], stderr=output))
-            web = wait_until(lambda: re.search(r"HTTP on [\d.]+:(\d+)", log.read_text()), "a node")
-            if number == 0:
-                self.port = int(web[1])
-                self.endpoint = re.search(r"listening on ([\d.:]+)", log.read_text())[1]
-        if count >= 3:
-            wait_until(lambda: "can lose 1" in self.logctl("cluster", "status", check=False),
-                       "three replicas", 180)
+def create(node, stream, settings=None):
+    node.call(f"/v1/streams/{stream}", settings, method="PUT", timeout=120).ok()
 
-    def command(self, *words):
-        return [self.programs / "logctl", "--endpoints", self.endpoint, *words]
 
-    def logctl(self, *words, check=True):
-        done = subprocess.run(self.command(*words), capture_output=True, text=True, timeout=120)
-        if check and done.returncode != 0:
-            sys.exit(f"logctl {' '.join(words)}: exit code {done.returncode}: {done.stderr}")
-        return done.stdout
+def append(node, stream, message, level="info"):
+    node.call(f"/v1/streams/{stream}/records?level={level}", message, timeout=120).ok()
 
-    def connect(self):
-        return contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=120))
 
-    def request(self, method, path, body=None):
-        with self.connect() as connection:
-            connection.request(method, path, body)
-            reply = connection.getresponse()
-            text = reply.read().decode()
-        if reply.status >= 300:
-            sys.exit(f"{method} {path[:200]}: status {reply.status}: {text}")
-        return text
+def fill(node, numbers):
+    """Creates the streams service-N with one record each."""
+    def write(number):
+        append(node, f"service-{number}", f"record {number}", "info" if number % 100 else "error")
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(lambda number: create(node, f"service-{number}"), numbers))
+        list(pool.map(write, numbers))
 
-    @contextlib.contextmanager
-    def events(self, path):
-        """Yields a function that returns the next server-sent event as (id, records)."""
-        with self.connect() as connection:
-            connection.request("GET", path, headers={"Accept": "text/event-stream"})
-            reply = connection.getresponse()
-            expect(path[:200], reply.status, 200)
 
-            def next_event():
-                lines = list(iter(lambda: reply.readline().decode().rstrip("\n"), ""))
-                return (next(line[4:] for line in lines if line.startswith("id: ")),
-                        [json.loads(line[6:]) for line in lines if line.startswith("data: ")])
-            yield next_event
+def follow(node, *words):
+    return node.spawn_logctl("tail", "-f", "-o", "cat", *words, stdout=subprocess.PIPE,
+                             stderr=subprocess.DEVNULL, text=False, bufsize=0)
 
-    def append(self, stream, message, level="info"):
-        self.request("POST", f"/v1/streams/{stream}/records?level={level}", message)
 
-    def fill(self, numbers):
-        """Creates the streams service-N with one record each."""
-        def create(number):
-            self.request("PUT", f"/v1/streams/service-{number}")
-
-        def write(number):
-            self.append(f"service-{number}", f"record {number}",
-                        "info" if number % 100 else "error")
-        with concurrent.futures.ThreadPoolExecutor(32) as pool:
-            list(pool.map(create, numbers))
-            list(pool.map(write, numbers))
-
-    def follow(self, *words):
-        return self.spawn(self.command("tail", "-f", "-o", "cat", *words), stdout=subprocess.PIPE,
-                          stderr=subprocess.DEVNULL, bufsize=0)
-
-    def cpu(self):
-        return sum(map(cpu_seconds, self.nodes))
+def cluster_cpu(node):
+    return sum(cpu_seconds(each.process) for each in node.cluster.nodes)
 
 
 def next_line(tail):
-    if not select.select([tail.stdout], [], [], 60)[0]:
-        sys.exit("timed out after 60 s waiting for a line of the tail")
+    assert select.select([tail.stdout], [], [], 60)[0], "the tail has printed no line in 60 s"
     return tail.stdout.readline().decode().rstrip("\n")
 
 
@@ -151,25 +89,26 @@ def row(name, wall, nodes, client):
           flush=True)
 
 
-def measure(cluster, name, operation):
+def measure(node, name, operation):
     """Prints the medians of three runs."""
     runs = []
     for _ in range(3):
-        before = (time.monotonic(), cluster.cpu(), children_cpu())
+        before = (time.monotonic(), cluster_cpu(node), children_cpu())
         operation()
-        after = (time.monotonic(), cluster.cpu(), children_cpu())
+        after = (time.monotonic(), cluster_cpu(node), children_cpu())
         runs.append([end - start for start, end in zip(before, after)])
     row(name, *map(statistics.median, zip(*runs)))
 
 
-def measure_repeated(cluster, name, step, tail=None, count=15, pause=0.2):
+def measure_repeated(node, name, step, tail=None, count=15, pause=0.2):
     """Prints the median cost of a step, less what the processes use in the same time without it."""
     def usage():
-        return (time.monotonic(), cluster.cpu(), cpu_seconds(tail) if tail else 0)
+        return (time.monotonic(), cluster_cpu(node), cpu_seconds(tail) if tail else 0)
 
     def since(before):
         return [end - start for start, end in zip(before, usage())]
     steps, idle_seconds = [], []
+    # The work that the previous step has left must not count.
     time.sleep(2)
     for number in range(count):
         before = usage()
@@ -188,53 +127,53 @@ def measure_repeated(cluster, name, step, tail=None, count=15, pause=0.2):
         *map(statistics.median, zip(*idle_seconds)))
 
 
-def measure_creation(cluster, existing):
-    measure_repeated(cluster, f"create a stream beside {existing:,}", lambda number:
-                     cluster.request("PUT", f"/v1/streams/new-{existing}-{number}"))
+def measure_creation(node, existing):
+    measure_repeated(node, f"create a stream beside {existing:,}", lambda number:
+                     create(node, f"new-{existing}-{number}"))
 
 
-def first_screen(cluster, streams):
+def first_screen(node, streams):
     """The requests that the page makes when it opens."""
-    with cluster.events("/v1/streams/*/records") as next_event, \
+    with events(node, "/v1/streams/*/records") as next_event, \
             concurrent.futures.ThreadPoolExecutor() as pool:
         next_event()
-        rows, _, _ = pool.map(lambda path: cluster.request("GET", path), [
+        rows, _, _ = pool.map(lambda path: node.call(path, timeout=120).ok().text, [
             "/v1/streams/*/records?reverse=true&limit=200",
             "/v1/streams/*/counts?step=1m&since=1h", "/v1/streams?counters=true"])
     expect("rows of the page", len(rows.splitlines()), min(200, streams))
 
 
-def measure_reads(cluster, streams):
+def measure_reads(node, streams):
     def lines(*words):
-        return len(cluster.logctl(*words).splitlines())
-    measure(cluster, "count '*'", lambda: expect("count", int(cluster.logctl("count", "*")), streams))
-    measure(cluster, "read '*' -p error",
+        return len(node.logctl(*words).splitlines())
+    measure(node, "count '*'", lambda: expect("count", int(node.logctl("count", "*")), streams))
+    measure(node, "read '*' -p error",
             lambda: expect("errors", lines("read", "*", "-p", "error"), streams // 100))
-    measure(cluster, "tail '*'", lambda: expect("last", lines("tail", "*", "-n", "10"), 10))
-    measure(cluster, "the page's first screen", lambda: first_screen(cluster, streams))
-    measure(cluster, "Loki's labels", lambda: expect(
-        "labels", "stream" in json.loads(cluster.request("GET", "/loki/api/v1/labels"))["data"], True))
-    measure(cluster, "streams ls", lambda: expect(
-        "streams", cluster.logctl("streams", "ls").count("service-"), streams))
+    measure(node, "tail '*'", lambda: expect("last", lines("tail", "*", "-n", "10"), 10))
+    measure(node, "the page's first screen", lambda: first_screen(node, streams))
+    measure(node, "Loki's labels", lambda: expect(
+        "labels", "stream" in node.get("/loki/api/v1/labels")["data"], True))
+    measure(node, "streams ls", lambda: expect(
+        "streams", node.logctl("streams", "ls").count("service-"), streams))
 
 
-def measure_tail(cluster):
-    tail = cluster.follow("-n", "1", "*")
+def measure_tail(node):
+    tail = follow(node, "-n", "1", "*")
     next_line(tail)
 
     def line(number):
-        cluster.append("service-1", f"line {number}")
+        append(node, "service-1", f"line {number}")
         expect("tail", next_line(tail), f"line {number}")
-    measure_repeated(cluster, "append a line and see it in tail -f '*'", line, tail)
+    measure_repeated(node, "append a line and see it in tail -f '*'", line, tail)
 
     def line_of_new_stream(number):
-        cluster.request("PUT", f"/v1/streams/late-{number}")
-        cluster.append(f"late-{number}", "first")
+        create(node, f"late-{number}")
+        append(node, f"late-{number}", "first")
         expect("tail", next_line(tail), "first")
-    measure_repeated(cluster, "the same in a new stream", line_of_new_stream, tail, 3, 1)
+    measure_repeated(node, "the same in a new stream", line_of_new_stream, tail, 3, 1)
     tail.kill()
-    measure_repeated(cluster, "append a line without a tail",
-                     lambda number: cluster.append("service-1", "unseen"))
+    measure_repeated(node, "append a line without a tail",
+                     lambda number: append(node, "service-1", "unseen"))
 
 
 def main():
@@ -243,16 +182,16 @@ def main():
     parser.add_argument("--streams", type=int, default=10_000, help="from 100 to 49,900")
     arguments = parser.parse_args()
     with Cluster(arguments.programs) as cluster:
-        cluster.start(3)
+        node = start(cluster, 3)
         print(f"{arguments.streams:,} streams, three nodes, {os.cpu_count()} cores; times in ms\n")
         print(f"| {'operation':<44} |    wall | CPU nodes | CPU logctl |")
         print(f"|{'-' * 46}|--------:|----------:|-----------:|")
-        cluster.fill(range(1, 11))
-        measure_creation(cluster, 10)
-        cluster.fill(range(11, arguments.streams + 1))
-        measure_creation(cluster, arguments.streams)
-        measure_reads(cluster, arguments.streams)
-        measure_tail(cluster)
+        fill(node, range(1, 11))
+        measure_creation(node, 10)
+        fill(node, range(11, arguments.streams + 1))
+        measure_creation(node, arguments.streams)
+        measure_reads(node, arguments.streams)
+        measure_tail(node)
 
 
 if __name__ == "__main__":

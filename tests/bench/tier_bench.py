@@ -1,14 +1,15 @@
-#!/usr/bin/env -S python3 -B
 """Measures a tier of three nodes in SeaweedFS, behind a proxy that adds 30 ms to each request.
 
-reads   offloads JSON logs, and prints the time, requests and bytes of that and of cold reads. It then
-        compares appends and a live tail with and without 200 readers that wait for a hanging store.
-threads offloads the same logs, and prints the CPU time of each thread of the backup. The busiest one gives
-        the rate that a machine with a core for each would reach. Add --groups 8 --shards 32 --memory 8GiB.
+reads   offloads JSON logs, and prints the time, requests and bytes of that and of cold reads. It
+        then compares appends and a live tail with and without 200 readers that wait for a hanging
+        store.
+threads offloads the same logs, and prints the CPU time of each thread of the backup. The busiest
+        one gives the rate that a machine with a core for each would reach. Add --groups 8
+        --shards 32 --memory 8GiB.
 space   writes more random bytes than the disks hold, replaces a node, and fills the disks during an
         outage. It fails if a disk fills earlier, if appends do not resume, or if a record is lost.
 
-The disks are those of disk_limit_bench.py. See tests/e2e/backup/s3_test.py for installing SeaweedFS.
+The disks are those of disk_limit_bench.py. See tests/harness/s3.py for installing SeaweedFS.
 """
 
 import argparse
@@ -18,29 +19,29 @@ import json
 import os
 import pathlib
 import random
-import re
 import shutil
 import subprocess
 import sys
 import threading
 import time
 
-from disk_limit_bench import LINE_BYTES, NO_LINE_ENDS, Cluster, digest_of, run_in_namespace
-from search_data import DAY, rfc3339, service_log
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-from s3_proxy import proxied_store  # noqa: E402
+from tests.bench.append_rig import memory_mib, parser_for
+from tests.bench.disk_limit_bench import (LINE_BYTES, NO_LINE_ENDS, DiskCluster, digest_of,
+                                          run_in_namespace)
+from tests.bench.search_data import DAY, rfc3339, service_log
+from tests.harness import SKIPPED, missing, wait_until
+from tests.harness.s3 import SEAWEED, start_proxied_store
 
 JSON_LINE_BYTES = 500
 
 
 def parse_arguments():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser = parser_for(__doc__)
     parser.add_argument("programs", type=pathlib.Path, help="the directory of logd and logctl")
     parser.add_argument("scenario", choices=["reads", "threads", "space"])
     parser.add_argument("--total-mb", type=int, default=2000)
-    parser.add_argument("--disk-mib", type=int, help="default: 820 for space; enough for all records for reads")
+    parser.add_argument("--disk-mib", type=int,
+                        help="default: 820 for space; enough for all records for reads")
     parser.add_argument("--groups", type=int, default=2)
     parser.add_argument("--shards", type=int, default=4)
     parser.add_argument("--rate-mb", type=float, default=8, help="of random bytes, per second")
@@ -53,43 +54,31 @@ def parse_arguments():
     return arguments
 
 
-class TieredCluster(Cluster):
-    def __init__(self, arguments, stack, flags):
-        self.proxy = stack.enter_context(proxied_store())
-        super().__init__(arguments, stack, ["--limits-memory", arguments.memory, "--backup-rate", "unlimited",
-                                            "--backup-url", "s3://backups/tier", *flags])
-        self.wait_until_formed()
-
-    def wait_until(self, condition, what):
-        deadline = time.monotonic() + 1800
-        while not condition():
-            if time.monotonic() > deadline:
-                sys.exit(f"timed out waiting until {what}:\n{self.logs()}")
-            time.sleep(0.5)
+class TieredCluster(DiskCluster):
+    def start_on_disks(self, arguments, *flags):
+        self.proxy = start_proxied_store(self)
+        super().start_on_disks(arguments, "--limits-memory", arguments.memory, "--backup-rate",
+                               "unlimited", "--backup-url", "s3://backups/tier", *flags)
 
     def stop(self):
         for node in self.nodes:
-            node.terminate()
+            node.process.terminate()
         for node in self.nodes:
-            node.wait()
+            node.process.wait()
 
     def restart(self):
         """Empties the caches."""
         self.stop()
-        self.nodes = [self.start(number) for number in range(3)]
-        self.wait_until_formed()
+        for node in self.nodes:
+            node.spawn()
+        self.wait_until_replicated()
         # The nodes hand leaderships over after a start, which would delay the first read.
         time.sleep(2)
 
-    def spawn(self, *words, **options):
-        process = subprocess.Popen(self.command(*words), **options)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
-        return process
-
     def append(self, stream, lines, *flags):
-        """Returns False if the append fails or meets a full disk, for which logctl would wait forever."""
-        writer = self.spawn("append", stream, *flags, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+        """Returns False if it fails or meets a full disk, where logctl would wait forever."""
+        writer = self.spawn_logctl("append", stream, *flags, text=False, stdin=subprocess.PIPE,
+                                   stderr=subprocess.PIPE)
 
         def watch():
             for message in writer.stderr:
@@ -105,7 +94,7 @@ class TieredCluster(Cluster):
 
     @contextlib.contextmanager
     def measured(self, title, size):
-        """Prints the requests for data objects during the block, also scaled from `size` bytes to 1 TB."""
+        """Prints the block's requests for data objects, also scaled from `size` bytes to 1 TB."""
         self.proxy.requests.clear()
         began = time.monotonic()
         yield
@@ -115,14 +104,16 @@ class TieredCluster(Cluster):
                     if each.method == method and "/data/" in each.path.partition("?")[0]]
             if made:
                 moved = sum(each.bytes for each in made)
-                print(f"  {len(made)} {method} of {len({each.path for each in made})} objects, {moved / 1e6:.1f} MB; "
-                      f"per TB {len(made) * 1e12 / size:,.0f} requests and {moved * 1e3 / size:.1f} GB")
+                print(f"  {len(made)} {method} of {len({each.path for each in made})} objects, "
+                      f"{moved / 1e6:.1f} MB; per TB {len(made) * 1e12 / size:,.0f} requests "
+                      f"and {moved * 1e3 / size:.1f} GB")
 
 
 def live_rate(cluster, stream, records):
     """Returns the records per second that pass from a writer to a live tail."""
     cluster.logctl("streams", "create", stream, "--local-retention", "1d")
-    tail = cluster.spawn("tail", "-f", stream, "--from", "start", "-o", "raw", stdout=subprocess.PIPE)
+    tail = cluster.spawn_logctl("tail", "-f", stream, "--from", "start", "-o", "raw",
+                                stdout=subprocess.PIPE)
     began = time.monotonic()
     with subprocess.Popen(["head", f"-{records}"], stdin=tail.stdout, stdout=subprocess.DEVNULL):
         if not cluster.append(stream, [b"a recent record\n" * records], "--multiline", "off"):
@@ -140,32 +131,35 @@ def measure_isolation(cluster, arguments):
     with cluster.proxy.failing("hang"):
         for number in range(arguments.readers):
             shard = shards[number % len(shards)]
-            cluster.spawn("tail", "-f", f"app/{shard['shard']}",
-                          "--from", str(shard["end_offset"] * number // arguments.readers),
-                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            cluster.spawn_logctl("tail", "-f", f"app/{shard['shard']}",
+                                 "--from", shard["end_offset"] * number // arguments.readers,
+                                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        # The readers give no sign that they have reached the store.
         time.sleep(5)
         beside = max(live_rate(cluster, f"beside{turn}", records) for turn in range(3))
-        peak = max(int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[1])
-                   for node in cluster.nodes)
+        peak = max(memory_mib(node.process, "VmHWM") for node in cluster.nodes)
         began = time.monotonic()
         cluster.stop()
-        print(f"hanging store: appends and a tail keep {beside / alone:.0%} of {alone:,.0f} records/s; "
-              f"peak RSS {peak >> 10} MiB; the nodes stop in {time.monotonic() - began:.1f} s")
+        print(f"hanging store: appends and a tail keep {beside / alone:.0%} of {alone:,.0f} "
+              f"records/s; peak RSS {peak:.0f} MiB; "
+              f"the nodes stop in {time.monotonic() - began:.1f} s")
 
 
 def note_backup_threads(cluster, seconds):
     """Updates the CPU time of each thread of a backup, by its ID and name."""
     for node in cluster.nodes:
-        for path in pathlib.Path(f"/proc/{node.pid}/task").glob("*/stat"):
+        for path in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/stat"):
             with contextlib.suppress(OSError):
                 thread, _, fields = path.read_text().rpartition(") ")
                 if "(backup" in thread:
-                    seconds[thread] = sum(map(int, fields.split()[11:13])) / os.sysconf("SC_CLK_TCK")
+                    ticks = sum(map(int, fields.split()[11:13]))
+                    seconds[thread] = ticks / os.sysconf("SC_CLK_TCK")
 
 
-def reads(arguments, stack):
+def reads(cluster, arguments):
     only_threads = arguments.scenario == "threads"
-    cluster = TieredCluster(arguments, stack, ["--reactor-threads", str(arguments.groups)] if only_threads else [])
+    flags = ["--reactor-threads", arguments.groups] if only_threads else []
+    cluster.start_on_disks(arguments, *flags)
     records, now = arguments.total_mb * 10**6 // JSON_LINE_BYTES, time.time()
     size, trace = 0, None
 
@@ -182,7 +176,8 @@ def reads(arguments, stack):
 
     # The first backup waits until all records are there, so that it writes full bundles.
     with cluster.proxy.failing("denied"):
-        cluster.logctl("streams", "create", "app", "--shards", str(arguments.shards), "--local-retention", "0s")
+        cluster.logctl("streams", "create", "app", "--shards", arguments.shards,
+                       "--local-retention", "0s")
         if not cluster.append("app", lines(), "--json", "--key-field", "key"):
             sys.exit("an append failed")
         cluster.stop()
@@ -190,28 +185,32 @@ def reads(arguments, stack):
         cluster.restart()
         if only_threads:
             seconds = {}
-            cluster.wait_until(lambda: note_backup_threads(cluster, seconds) or " stored in s3:" in cluster.logs(),
-                               "the backup ends")
+            wait_until(lambda: note_backup_threads(cluster, seconds)
+                       or " stored in s3:" in cluster.logs(),
+                       "the backup ends", 1800)
             print(f"CPU seconds of the backup's threads: {sorted(seconds.values(), reverse=True)}; "
                   f"the busiest allows {size / 1e6 / max(seconds.values()):.0f} MB/s")
             return
-        cluster.wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")), "all is offloaded")
+        wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")),
+                   "all is offloaded", 1800)
         # An interrupted backup would be repeated during the reads.
-        cluster.wait_until(lambda: " stored in s3:" in cluster.logs(), "the backup ends")
+        wait_until(lambda: " stored in s3:" in cluster.logs(), "the backup ends", 1800)
     minute = f"-S {rfc3339(now - DAY / 2)} -U {rfc3339(now - DAY / 2 + 60)}"
-    for command in ("read app/0 -n 1", "read app -o raw", f"read app trace_id={trace}", f"read app {minute}",
+    for command in ("read app/0 -n 1", "read app -o raw", f"read app trace_id={trace}",
+                    f"read app {minute}",
                     "count app --by level", "count app status=200 --by path"):
         cluster.restart()
         with cluster.measured(command, size):
-            subprocess.run(cluster.command(*command.split()), stdout=subprocess.DEVNULL, check=True)
+            cluster.logctl(*command.split(), stdout=subprocess.DEVNULL)
     if int(cluster.logctl("count", "app")) != records:
         sys.exit("records are missing")
     measure_isolation(cluster, arguments)
 
 
-def space(arguments, stack):
-    cluster = TieredCluster(arguments, stack, ["--backup-interval", "10s", "--limits-disk", "80%"])
-    cluster.logctl("streams", "create", "app", "--shards", str(arguments.shards), "--local-retention", "1d")
+def space(cluster, arguments):
+    cluster.start_on_disks(arguments, "--backup-interval", "10s", "--limits-disk", "80%")
+    cluster.logctl("streams", "create", "app", "--shards", arguments.shards, "--local-retention",
+                   "1d")
     generator = random.Random(1)
     digest = 0
 
@@ -223,7 +222,8 @@ def space(arguments, stack):
                      for _ in range(10**6 // LINE_BYTES)]
             digest += digest_of(chunk)
             for line in chunk:
-                yield b'{"key":"%d","msg":{"base64":"%s"}}\n' % (generator.getrandbits(32), base64.b64encode(line[:-1]))
+                yield b'{"key":"%d","msg":{"base64":"%s"}}\n' % (generator.getrandbits(32),
+                                                                 base64.b64encode(line[:-1]))
             time.sleep(max(0, due - time.monotonic()))
 
     def write(stream, megabytes):
@@ -235,26 +235,31 @@ def space(arguments, stack):
     written = digest
     local = sum(shard["bytes"] for shard in cluster.shards("app"))
     cluster.nodes[2].kill()
-    cluster.nodes[2].wait()
-    shutil.rmtree(cluster.disks[2] / "data")
-    cluster.nodes[2] = cluster.start(2)
-    cluster.wait_until_formed()
-    used = shutil.disk_usage(cluster.disks[2]).used - (cluster.disks[2] / "data/reserve").stat().st_size
+    shutil.rmtree(cluster.nodes[2].data)
+    cluster.nodes[2].spawn()
+    cluster.wait_until_replicated()
+    reserve = (cluster.nodes[2].data / "reserve").stat().st_size
+    used = shutil.disk_usage(cluster.disks[2]).used - reserve
     print(f"a replaced node has {used / local:.2f} times the local records")
     # This writer fails, so it gets a stream whose content is not compared.
-    cluster.logctl("streams", "create", "flood", "--shards", str(arguments.shards), "--local-retention", "1d")
+    cluster.logctl("streams", "create", "flood", "--shards", arguments.shards, "--local-retention",
+                   "1d")
     with cluster.proxy.failing("down"):
         if write("flood", 2 * arguments.disk_mib):
             sys.exit("the disks did not fill during the outage")
     began = time.monotonic()
-    cluster.wait_until(lambda: cluster.within_limits() and write("flood", 10), "appends resume")
+    wait_until(lambda: cluster.within_limits() and write("flood", 10), "appends resume", 1800)
     print(f"full disks recover {time.monotonic() - began:.0f} s after the outage")
-    reader = cluster.spawn("read", "app", "-o", "raw", stdout=subprocess.PIPE)
-    if digest_of(reader.stdout) != written or any(shard["start_offset"] for shard in cluster.shards("flood")):
+    reader = cluster.spawn_logctl("read", "app", "-o", "raw", stdout=subprocess.PIPE, text=False)
+    if digest_of(reader.stdout) != written or any(shard["start_offset"]
+                                                  for shard in cluster.shards("flood")):
         sys.exit("records are missing or differ")
     print("no record is lost")
 
 
 if __name__ == "__main__":
     parsed = parse_arguments()
-    run_in_namespace(parsed, space if parsed.scenario == "space" else reads)
+    if reason := missing(SEAWEED):
+        print(reason)
+        sys.exit(SKIPPED)
+    run_in_namespace(parsed, space if parsed.scenario == "space" else reads, TieredCluster)
