@@ -55,7 +55,7 @@ def put(port, path, *more):
         "curl", "-s", "--noproxy", "*", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3",
         "--user", f"{KEY}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
         "-H", "Content-Type: application/octet-stream", *more, f"http://127.0.0.1:{port}/{path}",
-        text=False)
+        text=False, timeout=None)
     return done.returncode == 0 and (b"<Error>" not in done.stdout
                                      or b"BucketAlready" in done.stdout)
 

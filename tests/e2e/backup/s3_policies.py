@@ -24,7 +24,7 @@ def expect(cluster, port, command, code, *texts, **variables):
     done = cluster.run(cluster.programs / command[0], *command[1:], env=env | variables,
                        timeout=280)
     said = done.stdout + done.stderr
-    assert done.returncode == code and all(text in said for text in texts), (command, texts, said)
+    assert done.returncode == code and all(text in said for text in texts), said
     assert SECRET not in said
     return said
 
@@ -94,7 +94,7 @@ class Policies:
             "curl", "-sf", "--noproxy", "*", "-X", method, "--aws-sigv4", "aws:amz:us-east-1:s3",
             "--user", f"{KEY}:{SECRET}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
             "-H", "Content-Type: application/octet-stream", *more,
-            f"http://127.0.0.1:{self.port}/{path}"))
+            f"http://127.0.0.1:{self.port}/{path}", timeout=None))
 
     def objects(self, bucket, prefix):
         """The paths of the current objects, the largest last."""
