@@ -101,7 +101,8 @@ def main(cluster, arguments):
     cluster.logctl("cluster", "finalize", "--yes")
     print(f"level 2 takes {rebuild(cluster, 2) / old:.3f} of the CPU time of level 1", flush=True)
     cluster.nodes[VICTIM].stop()
-    print(output_of(cluster.run(programs / "logctl", "verify", cluster.nodes[VICTIM].data)))
+    output_of(cluster.run(programs / "logctl", "verify", cluster.nodes[VICTIM].data,
+                          stdout=None, stderr=None))
 
 
 if __name__ == "__main__":
