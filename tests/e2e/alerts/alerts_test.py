@@ -1,7 +1,6 @@
 """Alerts, receivers and metrics from logs, against real nodes and a real Alertmanager.
 
-LIGNUM_LEADER_KILLS sets how often the @pytest.mark.needs(ALERTMANAGER)
-class Failover kills the metadata leader (default: 2).
+LIGNUM_LEADER_KILLS sets how often TestFailover kills the metadata leader (default: 2).
 """
 
 import json

@@ -1,7 +1,7 @@
 """The audit log on real processes: its events, its protection, tampering, outages and crashes.
 audit_coverage_test.py checks that each request has its event.
 
-LIGNUM_AUDIT_KILLS sets how often LeaderCrashes kills the metadata leader (default: 2).
+LIGNUM_AUDIT_KILLS sets how often TestLeaderCrashes kills the metadata leader (default: 2).
 """
 
 import collections

@@ -1,8 +1,8 @@
-"""Runs both login flows against Keycloak, whose clients enforce PKCE.
+r"""Runs both login flows against Keycloak, whose clients enforce PKCE.
 
 The test needs Java, and is skipped unless KEYCLOAK_HOME names an unpacked distribution:
 
-    mvn dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz \\
+    mvn dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz \
         -DoutputDirectory=build
     tar -C build -xf build/keycloak-quarkus-dist-26.7.3.tar.gz
     KEYCLOAK_HOME=$PWD/build/keycloak-26.7.3 ./dev test --all -R sso_keycloak
@@ -11,7 +11,6 @@ The test needs Java, and is skipped unless KEYCLOAK_HOME names an unpacked distr
 import json
 import os
 import pathlib
-import signal
 
 import pytest
 
@@ -60,8 +59,7 @@ def keycloak(module_cluster):
         "--db=dev-mem", "--http-host=127.0.0.1", f"--http-port={port}", log=log,
         # The optimizing compiler costs more CPU time than it saves in so short a run.
         env={"JAVA_OPTS_APPEND": "-XX:TieredStopAtLevel=1", "KC_BOOTSTRAP_ADMIN_USERNAME": "admin",
-             "KC_BOOTSTRAP_ADMIN_PASSWORD": "admin"}, start_new_session=True)
-    module_cluster.callback(os.killpg, process.pid, signal.SIGKILL)
+             "KC_BOOTSTRAP_ADMIN_PASSWORD": "admin"})
     wait_until(lambda: "Listening on" in log.read_text() or process.poll() is not None, seconds=600)
     assert process.poll() is None, "Keycloak has ended"
     url = f"http://127.0.0.1:{port}"
