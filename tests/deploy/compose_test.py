@@ -34,7 +34,8 @@ def printed_command(part):
 
 def check_health(finished):
     while not finished.wait(1):
-        for name in checked("podman", "ps", "--format={{.Names}}", "--filter=name=node").split():
+        # This can fail while Compose removes a container.
+        for name in run("podman", "ps", "--format={{.Names}}", "--filter=name=node").stdout.split():
             run("podman", "healthcheck", "run", name)
 
 

@@ -31,6 +31,8 @@ def eventually(what, attempt, seconds=PATIENCE):
             return [attempt()]
         except (AssertionError, OSError) as error:
             errors.append(str(error))
+            # An attempt may read a whole topic, which takes CPU time from the programs.
+            time.sleep(1)
             return None
     return wait_until(result, lambda: f"{what}: {errors[-1]}", seconds)[0]
 
