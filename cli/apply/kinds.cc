@@ -45,6 +45,7 @@
 #include "raft/base/error.h"
 #include "storage/format/feature_level.h"
 #include "storage/text/encoding.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 
 namespace lignum::cli {

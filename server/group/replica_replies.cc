@@ -7,7 +7,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "raft/entry.h"
 #include "server/base/waiters.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"

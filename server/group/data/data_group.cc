@@ -30,6 +30,7 @@
 #include "server/base/pending_request_counts.h"
 #include "server/base/waiters.h"
 #include "server/group/data/append_queue.h"
+#include "server/group/data/read/closed_time_proposer.h"
 #include "server/group/data/read/shard_reader.h"
 #include "server/group/data/read/shard_store.h"
 #include "server/group/data/read/tail_pacer.h"

@@ -32,7 +32,6 @@
 #include "server/state/meta/move_table.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/shard/shard_state.h"
-#include "storage/log/footer_set.h"
 #include "storage/log/log_space.h"
 
 namespace lignum::server {

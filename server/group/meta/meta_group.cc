@@ -52,7 +52,6 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/user_table.h"
-#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/feature_level.h"
 #include "storage/log/log_space.h"
@@ -471,11 +470,8 @@ void MetaGroup::request_groups(const GroupShards& shards, const GroupRequest& as
     const bool open = gathered->refusal && gathered->refusal->error.code() != Errc::kHalted;
     if (!outcome && !open) gathered->refusal = std::move(outcome.error());
     if (--gathered->open > 0) return;
-    if (gathered->refusal) {
-      gathered->done(std::unexpected(std::move(*gathered->refusal)));
-    } else {
-      gathered->done(Done{});
-    }
+    if (!gathered->refusal) return gathered->done(Done{});
+    gathered->done(std::unexpected(std::move(*gathered->refusal)));
   };
   for (const auto& [group, settings] : shards) {
     // Return to this reactor before touching the count.

@@ -35,7 +35,6 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
-#include "server/state/shard/shard_layout.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"

@@ -37,7 +37,6 @@
 #include "server/state/meta/stream_config.h"
 #include "server/state/meta/stream_growth.h"
 #include "server/state/meta/user_table.h"
-#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/format/feature_level.h"

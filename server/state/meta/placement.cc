@@ -13,7 +13,6 @@
 
 #include "net/routing/hash_ring.h"
 #include "raft/base/types.h"
-#include "server/state/shard/shard_layout.h"
 
 namespace lignum::server {
 

@@ -20,7 +20,6 @@
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/placement.h"
 #include "server/state/meta/stream_config.h"
-#include "server/state/shard/shard_layout.h"
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 

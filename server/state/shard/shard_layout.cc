@@ -1,6 +1,7 @@
 #include "server/state/shard/shard_layout.h"
 
 #include "raft/base/check.h"
+#include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
 
 namespace lignum::server {

@@ -30,7 +30,6 @@
 #include "server/access/access_table.h"
 #include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
-#include "server/state/shard/shard_layout.h"
 #include "storage/format/feature_level.h"
 #include "storage/node/state_store.h"
 #include "storage/text/encoding.h"

@@ -186,6 +186,11 @@ void ShardReader::try_read(const ReadRequest& request, Reply<ReadOutcome> reply,
     if (request.from > bounds.start && bounds.layout.source_of(request.from) == ShardSource::kTier)
       return compare_offloaded(request, bounds, std::move(reply));
   }
+  serve(request, bounds, std::move(reply));
+}
+
+void ShardReader::serve(const ReadRequest& request, const ShardBounds& bounds,
+                        Reply<ReadOutcome> reply) {
   if (request.from > bounds.next) {
     return reply(std::unexpected(Refusal{
         .error =

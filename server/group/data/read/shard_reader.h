@@ -74,6 +74,8 @@ class ShardReader {
  private:
   // Implements read() without pacing, with the footers that earlier attempts have loaded.
   void try_read(const ReadRequest& request, Reply<ReadOutcome> reply, storage::FooterSet footers);
+  // Continues try_read() once the reader's position has been compared with the log.
+  void serve(const ReadRequest& request, const ShardBounds& bounds, Reply<ReadOutcome> reply);
   // Looks up the record before `from` in the tier, and repeats the read if it is the right one.
   void compare_offloaded(const ReadRequest& request, const ShardBounds& bounds,
                          Reply<ReadOutcome> reply);

@@ -13,6 +13,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/base/env.h"
 #include "server/base/tier_store.h"
@@ -23,6 +24,7 @@
 #include "server/group/data/read/tier_search.h"
 #include "server/group/replica_replies.h"
 #include "server/group/requests.h"
+#include "server/group/tier_cache.h"
 #include "server/state/shard/shard_layout.h"
 #include "storage/log/footer_set.h"
 #include "storage/log/log_reader.h"
@@ -31,6 +33,15 @@ namespace lignum::server {
 
 // A search result is never truncated, because its collector may have counted the skipped batches.
 static_assert(storage::kSearchBatchesMax <= kReadBatchesMax);
+
+namespace {
+
+// As in ShardView::continues(), a trimmed record is not compared.
+std::optional<WallTime> time_to_compare(const SearchRequest::Part& part, Offset start) {
+  return part.shard.from > start ? part.after : std::nullopt;
+}
+
+}  // namespace
 
 struct ShardSearcher::PendingSearch {
   SearchRequest request;
@@ -125,8 +136,7 @@ storage::SearchPlan ShardSearcher::plan(PendingSearch& search) {
       postponed.push_back(index);
       continue;
     }
-    // As in ShardView::continues(), a trimmed record is not compared.
-    const auto after = shard.from > bounds->start ? parts[index].after : std::nullopt;
+    const auto after = time_to_compare(parts[index], bounds->start);
     if (!is_local) offloaded.push_back({.shard = shard, .after = after});
     search.shards.push_back(shard);
     search.parts.push_back(index);

@@ -3,7 +3,6 @@
 #include <ranges>
 #include <utility>
 
-#include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/group/tier_cache.h"
