@@ -191,8 +191,9 @@ def reads(cluster, arguments):
             print(f"CPU seconds of the backup's threads: {sorted(seconds.values(), reverse=True)}; "
                   f"the busiest allows {size / 1e6 / max(seconds.values()):.0f} MB/s")
             return
-        wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app")),
-                   "all is offloaded", 1800)
+        # More frequent requests would compete with the work that is timed.
+        wait_until(lambda: all(shard.get("bytes") == 0 for shard in cluster.shards("app"))
+                   or time.sleep(0.4), "all is offloaded", 1800)
         # An interrupted backup would be repeated during the reads.
         wait_until(lambda: " stored in s3:" in cluster.logs(), "the backup ends", 1800)
     minute = f"-S {rfc3339(now - DAY / 2)} -U {rfc3339(now - DAY / 2 + 60)}"

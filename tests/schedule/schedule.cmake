@@ -43,6 +43,7 @@ set_tests_properties(
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
   receivers_LikeAlertmanager receivers_Places scale wide_read
   sso_keycloak sso_provider append_cost demo_keep
+  planned_restart_Haproxy planned_restart_several_threads_Haproxy
   PROPERTIES LABELS slow)
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
@@ -55,7 +56,8 @@ set_tests_properties(
   backup_s3 compaction demo disk_limit_load follow_namespaces http_console http_console_features
   http_memory http_page http_reference http_search_limits peers scale search_progress upgrade
   alerts_missed_records http_counts demo_keep tutorial
-  planned_restart planned_restart_several_threads syslog_several_threads
+  planned_restart_OneNode planned_restart_several_threads_OneNode syslog_several_threads
+  planned_restart_Haproxy planned_restart_several_threads_Haproxy
   PROPERTIES PROCESSORS 2)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.
@@ -75,4 +77,4 @@ set_tests_properties(TierYear.UploadsAndStateStayProportionalToTheRecords
 
 # These take about a minute, and up to five times as long under a sanitizer.
 set_tests_properties(compaction http_console http_console_features http_page http_search_limits
-  peers units PROPERTIES TIMEOUT 900)
+  units PROPERTIES TIMEOUT 900)

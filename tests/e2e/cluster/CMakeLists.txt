@@ -5,8 +5,8 @@ lignum_e2e_test(many_nodes_test.cc LIBRARIES fmt::fmt)
 lignum_e2e_test(shard_move_test.cc LIBRARIES fmt::fmt)
 
 lignum_python_test(operations_% EACH Membership Status StreamList Tunnel FollowAfterLoss)
-foreach(test peers planned_restart slow_names)
-  lignum_python_test(${test} TIMEOUT 180)
-endforeach()
-lignum_python_test(planned_restart_several_threads FILE planned_restart_test.py TIMEOUT 400
-  ENVIRONMENT LOGD_REACTOR_THREADS=7)
+lignum_python_test(peers TIMEOUT 900)
+lignum_python_test(slow_names TIMEOUT 180)
+lignum_python_test(planned_restart_% EACH OneNode Haproxy)
+lignum_python_test(planned_restart_several_threads_% FILE planned_restart_test.py
+  EACH OneNode Haproxy TIMEOUT 400 ENVIRONMENT LOGD_REACTOR_THREADS=7)

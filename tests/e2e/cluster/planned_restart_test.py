@@ -50,57 +50,57 @@ def probe(node, path):
     return status_of(node.url + path, timeout=30)
 
 
-def test_node_serves_during_the_delay_but_repels_clients(node):
-    start_alone(node, "--shutdown-delay", "1m")
-    node.process.terminate()
-    wait_until(lambda: probe(node, "/trafficz") == 503, "the probe fails")
-    assert [probe(node, path) for path in ("/livez", "/readyz", "/trafficz?drain_404")] == \
-        [200, 503, 404]
-    # The delay extends the time limit of a shutdown.
-    pytest.raises(subprocess.TimeoutExpired, node.process.wait, 5.5)
-    connection = connect(node)
-    connection.request("POST", RECORDS, b"second")
-    reply = connection.getresponse()
-    assert (reply.status, reply.headers["Connection"]) == (200, "close")
-    node.logctl("append", "app", stdin="third\n")
-    node.process.terminate()
-    assert node.process.wait(20) == 0
-
-
-def test_running_append_outlasts_tails_and_idle_connections(node):
-    start_alone(node)
-    idle, tail = connect(node), connect(node)
-    # This starts the node's producer, which would otherwise use up the two seconds of the shutdown.
-    idle.request("POST", RECORDS, b"early")
-    idle.getresponse().read()
-    tail.request("GET", RECORDS + "?follow=true&last=1")
-    followed = tail.getresponse()
-    append = node.cluster.enter_context(socket.create_connection((node.host, 7402), 30))
-    head = f"POST {RECORDS} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\n"
-    append.sendall(head.encode() + b"sec")
-    node.process.terminate()
-    assert idle.sock.recv(1) == b""
-    pytest.raises(http.client.IncompleteRead, followed.read)
-    assert probe(node, "/livez") is None
-    append.sendall(b"ond")
-    assert append.recv(12) == b"HTTP/1.1 200"
-    assert node.process.wait(20) == 0
-
-
-def test_syslog_sender_that_checks_its_connection_loses_nothing(node):
-    start_alone(node, "--syslog-tcp", f"{node.host}:5514", "--syslog-stream", "app")
-    sent = 0
-    with socket.create_connection((node.host, 5514), 30) as sender:
-        sender.sendall(b"<14>connected\n")
-        wait_until(lambda: node.logctl("count", "app") == "2\n", "the connection is served")
+class TestOneNode:
+    def test_node_serves_during_the_delay_but_repels_clients(self, node):
+        start_alone(node, "--shutdown-delay", "1m")
         node.process.terminate()
-        while not select.select([sender], [], [], 0.002)[0]:
-            sender.sendall(b"<14>busy\n")
-            sent += 1
-        sender.sendall(b"<14>on its way when the node closed the connection\n")
-    assert node.process.wait(20) == 0
-    start_alone(node)
-    assert int(node.logctl("count", "app")) == sent + 4
+        wait_until(lambda: probe(node, "/trafficz") == 503, "the probe fails")
+        assert [probe(node, path) for path in ("/livez", "/readyz", "/trafficz?drain_404")] == \
+            [200, 503, 404]
+        # The delay extends the time limit of a shutdown.
+        pytest.raises(subprocess.TimeoutExpired, node.process.wait, 5.5)
+        connection = connect(node)
+        connection.request("POST", RECORDS, b"second")
+        reply = connection.getresponse()
+        assert (reply.status, reply.headers["Connection"]) == (200, "close")
+        node.logctl("append", "app", stdin="third\n")
+        node.process.terminate()
+        assert node.process.wait(20) == 0
+
+    def test_running_append_outlasts_tails_and_idle_connections(self, node):
+        start_alone(node)
+        idle, tail = connect(node), connect(node)
+        # This starts the node's producer, which would otherwise use up the two seconds of the
+        # shutdown.
+        idle.request("POST", RECORDS, b"early")
+        idle.getresponse().read()
+        tail.request("GET", RECORDS + "?follow=true&last=1")
+        followed = tail.getresponse()
+        append = node.cluster.enter_context(socket.create_connection((node.host, 7402), 30))
+        head = f"POST {RECORDS} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\n"
+        append.sendall(head.encode() + b"sec")
+        node.process.terminate()
+        assert idle.sock.recv(1) == b""
+        pytest.raises(http.client.IncompleteRead, followed.read)
+        assert probe(node, "/livez") is None
+        append.sendall(b"ond")
+        assert append.recv(12) == b"HTTP/1.1 200"
+        assert node.process.wait(20) == 0
+
+    def test_syslog_sender_that_checks_its_connection_loses_nothing(self, node):
+        start_alone(node, "--syslog-tcp", f"{node.host}:5514", "--syslog-stream", "app")
+        sent = 0
+        with socket.create_connection((node.host, 5514), 30) as sender:
+            sender.sendall(b"<14>connected\n")
+            wait_until(lambda: node.logctl("count", "app") == "2\n", "the connection is served")
+            node.process.terminate()
+            while not select.select([sender], [], [], 0.002)[0]:
+                sender.sendall(b"<14>busy\n")
+                sent += 1
+            sender.sendall(b"<14>on its way when the node closed the connection\n")
+        assert node.process.wait(20) == 0
+        start_alone(node)
+        assert int(node.logctl("count", "app")) == sent + 4
 
 
 def start_haproxy(node):
@@ -137,35 +137,36 @@ def call_proxy_until(node, finished, key, *request):
 
 
 @pytest.mark.needs("haproxy")
-def test_rolling_restart_behind_the_documented_haproxy_fails_no_request(cluster, node):
-    nodes = [node, add_node(cluster), add_node(cluster)]
-    for each in nodes:
-        start(each, "--peers", cluster.endpoint, "--shutdown-delay", "5s")
-    wait_until(lambda: all(probe(each, "/readyz") == 200 for each in nodes), "the cluster forms")
-    key = cluster.add_admin().key
-    cluster.logctl("streams", "create", "app", "--shards", "4")
-    start_haproxy(node)
-    pool = cluster.enter_context(concurrent.futures.ThreadPoolExecutor(4))
-    finished = threading.Event()
-    cluster.callback(finished.set)
-    callers = [pool.submit(call_proxy_until, node, finished, key, *request)
-               for request in [("POST", RECORDS, b"line")] * 2 + [("GET", RECORDS + "?last=1")]]
-    for each in nodes:
-        assert each.stop(30) == 0
-        each.spawn()
-        wait_until(lambda: probe(each, "/readyz") == 200, f"{each.name} is ready")
-    finished.set()
-    outcomes = [caller.result() for caller in callers]
-    assert [list(each) for each in outcomes] == [["ok"]] * 3
-    assert int(cluster.logctl("count", "app")) == outcomes[0]["ok"] + outcomes[1]["ok"]
+class TestHaproxy:
+    def test_rolling_restart_behind_the_documented_haproxy_fails_no_request(self, cluster, node):
+        nodes = [node, add_node(cluster), add_node(cluster)]
+        for each in nodes:
+            start(each, "--peers", cluster.endpoint, "--shutdown-delay", "5s")
+        wait_until(lambda: all(probe(each, "/readyz") == 200 for each in nodes),
+                   "the cluster forms")
+        key = cluster.add_admin().key
+        cluster.logctl("streams", "create", "app", "--shards", "4")
+        start_haproxy(node)
+        pool = cluster.enter_context(concurrent.futures.ThreadPoolExecutor(4))
+        finished = threading.Event()
+        cluster.callback(finished.set)
+        requests = [("POST", RECORDS, b"line")] * 2 + [("GET", RECORDS + "?last=1")]
+        callers = [pool.submit(call_proxy_until, node, finished, key, *each) for each in requests]
+        for each in nodes:
+            assert each.stop(30) == 0
+            each.spawn()
+            wait_until(lambda: probe(each, "/readyz") == 200, f"{each.name} is ready")
+        finished.set()
+        outcomes = [caller.result() for caller in callers]
+        assert [list(each) for each in outcomes] == [["ok"]] * 3
+        assert int(cluster.logctl("count", "app")) == outcomes[0]["ok"] + outcomes[1]["ok"]
 
-
-@pytest.mark.needs("haproxy")
-def test_documented_haproxy_forwards_although_every_check_fails(node):
-    start_alone(node, "--shutdown-delay", "1m")
-    node.process.terminate()
-    start_haproxy(node)
-    directory = node.cluster.directory
-    wait_until(lambda: "0 active" in (directory / "haproxy.log").read_text(), "no server is left")
-    context = ssl.create_default_context(cafile=directory / "logs.pem")
-    assert call(f"https://{node.host}:7443/livez", tls=context).status == 200
+    def test_documented_haproxy_forwards_although_every_check_fails(self, node):
+        start_alone(node, "--shutdown-delay", "1m")
+        node.process.terminate()
+        start_haproxy(node)
+        directory = node.cluster.directory
+        wait_until(lambda: "0 active" in (directory / "haproxy.log").read_text(),
+                   "no server is left")
+        context = ssl.create_default_context(cafile=directory / "logs.pem")
+        assert call(f"https://{node.host}:7443/livez", tls=context).status == 200
