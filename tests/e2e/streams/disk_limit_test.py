@@ -3,163 +3,146 @@
 tests/bench/disk_limit_bench.py tests eviction itself on real file systems.
 """
 
-import ctypes
-import json
 import os
+import re
 import shutil
-import subprocess
 import time
-import unittest
-import urllib.request
 
-from node_case import NodeCase, main
+import pytest
+
+from tests.e2e.streams.restore import restore
+from tests.harness import wait_until
+from tests.harness.loki import FORM
 
 HOUR_MS = 3_600_000
 
 
-class Policy(NodeCase):
-    def policy(self, stream):
-        return self.logctl_json("streams", "describe", stream)[0].get("evict_after_ms", "never")
-
-    def test_only_log_inputs_create_evictable_streams(self):
-        self.node.request("/v1/streams/http/records", b"line\n")
-        self.logctl("append", "piped", "--create", stdin="line\n")
-        self.logctl("append", "events/0", "--create", "--expect-offset", "0", stdin="event\n")
-        self.logctl("streams", "create", "explicit")
-        self.logctl("append", "explicit", "--create", stdin="line\n")
-        self.assertEqual([self.policy(name) for name in ("http", "piped", "events", "explicit")],
-                         [HOUR_MS, HOUR_MS, "never", "never"])
-        self.assertEqual(json.loads(self.node.request("/v1/streams/http"))["evict_after_ms"], HOUR_MS)
-
-    def test_policy_is_set_shown_and_compared(self):
-        self.logctl("streams", "create", "app", "--evict", "after:6h")
-        self.assertRegex(self.logctl("streams", "ls"), r"\napp .* 7d +after:6h ")
-        conflict = self.run_logctl("streams", "create", "app", "--evict", "never")
-        self.assertIn("change it with 'logctl streams set app --evict never'", conflict.stderr)
-        self.logctl("streams", "set", "app", "--retention", "1d")
-        self.assertEqual(self.policy("app"), 6 * HOUR_MS)
-        self.logctl("streams", "set", "app", "--evict", "never")
-        self.assertIn("kept 1d, evict never,", self.logctl("streams", "describe", "app"))
-        self.assertIn("such as after:6h", self.run_logctl("streams", "set", "app", "--evict", "6h").stderr)
-
-    def test_put_sets_policy(self):
-        request = urllib.request.Request(self.node.address + "/v1/streams/put", b'{"evict":"after:0s"}',
-                                         method="PUT")
-        with urllib.request.urlopen(request, timeout=20) as reply:
-            self.assertEqual(json.load(reply)["evict_after_ms"], 0)
-
-    def test_backup_keeps_policy(self):
-        self.logctl("streams", "create", "saved", "--evict", "after:2h")
-        self.logctl("backups", "create", self.directory / "backups")
-        restored = self.directory / "restored"
-        restored.mkdir()
-        subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data",
-                        restored / "data"], check=True, capture_output=True, timeout=60)
-        described = json.loads(self.start_node(restored).request("/v1/streams/saved"))
-        self.assertEqual(described["evict_after_ms"], 2 * HOUR_MS)
+def policy(node, stream):
+    return node.logctl_json("streams", "describe", stream)[0].get("evict_after_ms", "never")
 
 
-class Permissions(NodeCase):
-    def test_writer_gets_default_policy_but_cannot_choose_one(self):
-        login = self.directory / "login"
-        self.logctl("users", "add", "root", "--admin")
-        login.write_text(self.logctl("users", "add", "shipper", "--write", "*"))
-        self.logctl("append", "shipped", "--create", stdin="line\n", login=login)
-        self.assertEqual(self.logctl_json("streams", "describe", "shipped")[0]["evict_after_ms"], HOUR_MS)
-        for command in ("create", "set"):
-            refused = self.run_logctl("streams", command, "shipped", "--evict", "after:1h", login=login)
-            self.assertIn("may not manage", refused.stderr)
+class TestPolicy:
+    def test_only_log_inputs_create_evictable_streams(self, node):
+        node.call("/v1/streams/http/records", b"line\n").ok()
+        node.logctl("append", "piped", "--create", stdin="line\n")
+        node.logctl("append", "events/0", "--create", "--expect-offset", "0", stdin="event\n")
+        node.logctl("streams", "create", "explicit")
+        node.logctl("append", "explicit", "--create", stdin="line\n")
+        assert [policy(node, name) for name in ("http", "piped", "events", "explicit")] == [
+            HOUR_MS, HOUR_MS, "never", "never"]
+        assert node.get("/v1/streams/http")["evict_after_ms"] == HOUR_MS
+
+    def test_policy_is_set_shown_and_compared(self, node):
+        node.logctl("streams", "create", "app", "--evict", "after:6h")
+        assert re.search(r"\napp .* 7d +after:6h ", node.logctl("streams", "ls"))
+        conflict = node.run_logctl("streams", "create", "app", "--evict", "never")
+        assert "change it with 'logctl streams set app --evict never'" in conflict.stderr
+        node.logctl("streams", "set", "app", "--retention", "1d")
+        assert policy(node, "app") == 6 * HOUR_MS
+        node.logctl("streams", "set", "app", "--evict", "never")
+        assert "kept 1d, evict never," in node.logctl("streams", "describe", "app")
+        assert "such as after:6h" in \
+            node.run_logctl("streams", "set", "app", "--evict", "6h").stderr
+
+    def test_put_sets_policy(self, node):
+        reply = node.call("/v1/streams/put", '{"evict":"after:0s"}', FORM, method="PUT")
+        assert reply.ok().json()["evict_after_ms"] == 0
+
+    def test_backup_keeps_policy(self, cluster, node, backups):
+        node.logctl("streams", "create", "saved", "--evict", "after:2h")
+        node.logctl("backups", "create", backups)
+        described = restore(cluster, backups).start().get("/v1/streams/saved")
+        assert described["evict_after_ms"] == 2 * HOUR_MS
 
 
-class ClusterDefault(NodeCase):
-    def limit(self):
-        return self.logctl_json("stat")[0].get("disk_limit", {}).get("limit_bytes")
-
-    def test_node_follows_the_setting_without_a_restart(self):
-        self.assertIsNone(self.limit())
-        for value in "80", "80MB", "0%", "96%":
-            self.assertIn("from 1% to 95%", self.run_logctl("settings", "set", "limits.disk_default", value).stderr)
-        self.logctl("settings", "set", "limits.disk_default", "50%")
-        self.wait_until(self.limit, "the node has a limit")
-        disk = shutil.disk_usage(self.directory)
-        self.assertAlmostEqual(self.limit() / (disk.used + disk.free), 0.5, delta=0.05)
-        self.logctl("settings", "reset", "limits.disk_default")
-        self.wait_until(lambda: self.limit() is None, "the node has no limit")
+def test_writer_gets_default_policy_but_cannot_choose_one(node):
+    node.add_user("root", "--admin")
+    login = node.add_user("shipper", "--write", "*")
+    node.logctl("append", "shipped", "--create", stdin="line\n", login=login)
+    assert node.logctl_json("streams", "describe", "shipped")[0]["evict_after_ms"] == HOUR_MS
+    for command in ("create", "set"):
+        refused = node.run_logctl("streams", command, "shipped", "--evict", "after:1h", login=login)
+        assert "may not manage" in refused.stderr
 
 
-class SmallDisk(NodeCase):
-    groups = 1
-
-    @classmethod
-    def start_node(cls, directory, flags=()):
-        new_mount_namespace = 0x20000
-        if ctypes.CDLL(None).unshare(new_mount_namespace) != 0 or subprocess.call(
-                f"mount --make-rprivate / && mount -t tmpfs -o size=1500m small {directory}", shell=True) != 0:
-            raise unittest.SkipTest("cannot mount a tmpfs")
-        cls.addClassCleanup(subprocess.call, ["umount", "--lazy", directory])
-        return super().start_node(directory, flags)
-
-    def test_appends_are_not_paced_once_the_limit_is_off(self):
-        for value in "2%", "off":
-            self.logctl("settings", "set", "limits.disk_default", value)
-            self.wait_until(lambda: ("disk_limit" in self.logctl_json("stat")[0]) == (value != "off"), "the change")
-            # The groups report once a second, which sets the credit for appends.
-            time.sleep(2)
-        for _ in range(15):
-            self.logctl("append", "app", "--create", "--deadline", "20s",
-                        stdin="".join(os.urandom(5000).hex() + "\n" for _ in range(2000)))
+def limit_of(node):
+    return node.logctl_json("stat")[0].get("disk_limit", {}).get("limit_bytes")
 
 
-class OwnOff(NodeCase):
-    flags = "--limits-disk", "off"
-
-    def test_node_ignores_the_default_of_the_cluster(self):
-        self.logctl("settings", "set", "limits.disk_default", "50%")
-        # The node applies the setting once a second.
-        time.sleep(3)
-        self.assertNotIn("disk_limit", self.logctl_json("stat")[0])
-
-
-class Limit(NodeCase):
-    groups = 1
-    flags = ("--limits-disk", "16MiB", "--compress-segments=false", "--search-index=false")
-
-    def test_node_warns_until_eviction_is_allowed(self):
-        # The node's own limit takes precedence.
-        self.logctl("settings", "set", "limits.disk_default", "90%")
-        self.logctl("streams", "create", "orders")
-        self.logctl("append", "orders", stdin=("x" * 9999 + "\n") * 2400)
-        log = self.directory / "log"
-        self.wait_until(lambda: "nothing more can be evicted" in log.read_text(), "the node warns")
-        self.assertIn("WARNING disk_limit_exceeded: node 1: the logs take", self.logctl("stat"))
-        self.assertIn("the logs take", self.logctl_json("stat")[0]["disk_limit"]["warning"])
-        self.assertIn("\nlignum_disk_limit_blocked 1\n", self.node.request("/metrics"))
-
-        self.logctl("streams", "set", "orders", "--evict", "after:0s", "--yes")
-        self.wait_until(lambda: "within limits.disk again" in log.read_text(), "the warning ends")
-        self.assertIn("\nlignum_disk_limit_blocked 0\n", self.node.request("/metrics"))
-        stat = self.logctl_json("stat")[0]
-        self.assertLessEqual(stat["disk_limit"]["used_bytes"], 16 << 20)
-        self.assertNotIn("warning", stat["disk_limit"])
-        self.assertTrue(4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"])
-        self.assertRegex(self.logctl("stat"), r" MiB live, 0 B waiting for compression, .*B reclaimable, .*B temporary")
-
-        def console_accounts():
-            return json.loads(self.node.request("/v1/cluster?resources=true"))["nodes"][0]["disk_accounts"]
-
-        self.assertEqual(console_accounts().keys(), stat["disk_accounts"].keys())
-        # The reply may be a second old, because it shares a cache with the metrics.
-        self.wait_until(lambda: 4 << 20 < console_accounts()["live_bytes"] <= 24 << 20, "the console shows the eviction")
-        self.assertGreater(stat["evicted_records"], 0)
-
-    def test_invalid_limits_are_refused(self):
-        for limit, message in (("80", "not a percentage"), ("100%", "from 1% to 95%"),
-                               ("100MiB", "needs at least 128.0 MiB")):
-            done = subprocess.run([self.programs / "logd", "--data", self.directory / "other", "--listen",
-                                   "127.0.0.1:0", "--limits-disk", limit],
-                                  capture_output=True, text=True, timeout=60, check=False)
-            self.assertIn(message, done.stderr)
+def test_node_follows_the_setting_without_a_restart(node):
+    assert limit_of(node) is None
+    for value in "80", "80MB", "0%", "96%":
+        assert "from 1% to 95%" in \
+            node.run_logctl("settings", "set", "limits.disk_default", value).stderr
+    node.logctl("settings", "set", "limits.disk_default", "50%")
+    wait_until(lambda: limit_of(node), "the node has a limit")
+    disk = shutil.disk_usage(node.cluster.directory)
+    assert limit_of(node) / (disk.used + disk.free) == pytest.approx(0.5, abs=0.05)
+    node.logctl("settings", "reset", "limits.disk_default")
+    wait_until(lambda: limit_of(node) is None, "the node has no limit")
 
 
-if __name__ == "__main__":
-    main()
+def test_appends_are_not_paced_once_the_limit_is_off(cluster):
+    node = cluster.add_node("--groups", "1", "--token-file", cluster.new_token())
+    node.wrapper = ["unshare", "--mount", "sh", "-c",
+                    'mount -t tmpfs -o size=1500m small "$0" && exec "$@"', node.directory]
+    if cluster.run(*node.wrapper, "true").returncode != 0:
+        pytest.skip("cannot mount a tmpfs")
+    node.start()
+    for value in "2%", "off":
+        node.logctl("settings", "set", "limits.disk_default", value)
+        wait_until(lambda: ("disk_limit" in node.logctl_json("stat")[0]) == (value != "off"),
+                   "the change")
+        # The groups report once a second, which sets the credit for appends.
+        time.sleep(2)
+    for _ in range(15):
+        node.logctl("append", "app", "--create", "--deadline", "20s",
+                    stdin="".join(os.urandom(5000).hex() + "\n" for _ in range(2000)))
+
+
+def test_node_ignores_the_default_of_the_cluster(cluster):
+    node = cluster.start_node("--groups", "2", "--limits-disk", "off")
+    node.logctl("settings", "set", "limits.disk_default", "50%")
+    # The node applies the setting once a second.
+    time.sleep(3)
+    assert "disk_limit" not in node.logctl_json("stat")[0]
+
+
+def test_node_warns_until_eviction_is_allowed(cluster):
+    node = cluster.start_node("--groups", "1", "--limits-disk", "16MiB",
+                              "--compress-segments=false", "--search-index=false")
+    # The node's own limit takes precedence.
+    node.logctl("settings", "set", "limits.disk_default", "90%")
+    node.logctl("streams", "create", "orders")
+    node.logctl("append", "orders", stdin=("x" * 9999 + "\n") * 2400)
+    node.wait_for_log("nothing more can be evicted")
+    assert "WARNING disk_limit_exceeded: node 1: the logs take" in node.logctl("stat")
+    assert "the logs take" in node.logctl_json("stat")[0]["disk_limit"]["warning"]
+    assert node.metric("disk_limit_blocked") == 1
+
+    node.logctl("streams", "set", "orders", "--evict", "after:0s", "--yes")
+    node.wait_for_log("within limits.disk again")
+    assert node.metric("disk_limit_blocked") == 0
+    stat = node.logctl_json("stat")[0]
+    assert stat["disk_limit"]["used_bytes"] <= 16 << 20
+    assert "warning" not in stat["disk_limit"]
+    assert 4 << 20 < stat["disk_accounts"]["live_bytes"] <= 24 << 20, stat["disk_accounts"]
+    assert re.search(r" MiB live, 0 B waiting for compression, .*B reclaimable, .*B temporary",
+                     node.logctl("stat"))
+
+    def console_accounts():
+        return node.get("/v1/cluster?resources=true")["nodes"][0]["disk_accounts"]
+
+    assert console_accounts().keys() == stat["disk_accounts"].keys()
+    # The reply may be a second old, because it shares a cache with the metrics.
+    wait_until(lambda: 4 << 20 < console_accounts()["live_bytes"] <= 24 << 20,
+               "the console shows the eviction")
+    assert stat["evicted_records"] > 0
+
+
+def test_invalid_limits_are_refused(cluster):
+    for limit, message in (("80", "not a percentage"), ("100%", "from 1% to 95%"),
+                           ("100MiB", "needs at least 128.0 MiB")):
+        done = cluster.run(cluster.programs / "logd", "--data", "data", "--listen", "127.0.0.1:0",
+                           "--limits-disk", limit)
+        assert message in done.stderr

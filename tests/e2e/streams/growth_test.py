@@ -1,52 +1,47 @@
 """Tests adding shards to a stream that is in use, on a real node."""
 
 import json
-import signal
 import subprocess
 import threading
 import time
-import urllib.request
 
-from node_case import NodeCase, main
-from loki_client import LiveTail, Loki
+import pytest
+
+from tests.e2e.streams.restore import restore
+from tests.harness import wait_until
+from tests.harness.loki import LiveTail, Loki
+from tests.harness.network import open_url
 
 KEYS = 40
 
 
-class GrowthCase(NodeCase):
-    groups = 3
+def grow(node, count):
+    return node.call("/v1/streams/app", {"shard_count": count}, method="PATCH").ok().json()
 
-    def spawn(self, *words, **settings):
-        process = self.enterContext(subprocess.Popen(
-            [self.programs / "logctl", "--token-file", self.directory / "data/token", "--endpoints",
-             self.node.endpoint, "--timeout", "30s", *words], text=True, **settings))
-        self.addCleanup(process.kill)
-        return process
 
-    def api(self, method, path, body):
-        request = urllib.request.Request(self.node.address + path, json.dumps(body).encode(),
-                                         {"Content-Type": "application/json"}, method=method)
-        with urllib.request.urlopen(request, timeout=30) as reply:
-            return json.load(reply)
+def shards_of(node, stream):
+    return node.logctl_json("streams", "describe", stream)[0]["shards"]
 
-    def shards(self, stream):
-        return self.logctl_json("streams", "describe", stream)[0]["shards"]
 
-    @staticmethod
-    def collect(lines):
-        """Returns a list that receives the JSON objects among `lines`."""
-        records = []
-        threading.Thread(target=lambda: records.extend(json.loads(line) for line in lines if line.strip()),
-                         daemon=True).start()
-        return records
+def collect(lines):
+    """Returns a list that receives the JSON objects among `lines`."""
+    records = []
+    arriving = (json.loads(line) for line in lines if line.strip())
+    threading.Thread(target=records.extend, args=[arriving], daemon=True).start()
+    return records
+
+
+@pytest.fixture(scope="class")
+def node(class_cluster):
+    return class_cluster.start_node("--groups", "3")
 
 
 class Writer:
     """One `logctl append` that writes numbered records with KEYS keys until it is stopped."""
 
-    def __init__(self, case, stream):
-        self.process = case.spawn("append", stream, "--json", "--key-field", "key", stdin=subprocess.PIPE,
-                                  stderr=subprocess.DEVNULL)
+    def __init__(self, node, stream):
+        self.process = node.spawn_logctl("append", stream, "--json", "--key-field", "key",
+                                         stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
         self.sent = 0
         self.stopped = threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
@@ -55,7 +50,8 @@ class Writer:
     def write(self):
         while not self.stopped.wait(0.02):
             for number in range(self.sent, self.sent + 10):
-                self.process.stdin.write(json.dumps({"key": f"k{number % KEYS}", "message": str(number)}) + "\n")
+                record = {"key": f"k{number % KEYS}", "message": str(number)}
+                self.process.stdin.write(json.dumps(record) + "\n")
             self.process.stdin.flush()
             self.sent += 10
 
@@ -74,181 +70,181 @@ def numbers_by_key(records):
     return keys
 
 
-class Growth(GrowthCase):
-    def check_order(self, records, sent):
-        self.assertEqual(numbers_by_key(records), {f"k{key}": list(range(key, sent, KEYS)) for key in range(KEYS)})
+def check_order(records, sent):
+    assert numbers_by_key(records) == {
+        f"k{key}": list(range(key, sent, KEYS)) for key in range(KEYS)}
 
-    def test_running_tails_keep_the_order_of_each_key(self):
-        self.logctl("streams", "create", "app", "--shards", "2")
-        self.logctl("streams", "create", "app-idle", "--shards", "70")
-        http = self.enterContext(urllib.request.urlopen(
-            self.node.address + "/v1/streams/app/records?follow=true&last=100", timeout=90))
-        tails = {"HTTP": self.collect(http)}
+
+class TestGrowth:
+    def test_running_tails_keep_the_order_of_each_key(self, cluster, node):
+        node.logctl("streams", "create", "app", "--shards", "2")
+        node.logctl("streams", "create", "app-idle", "--shards", "70")
+        http = cluster.enter_context(open_url(node.url
+                                              + "/v1/streams/app/records?follow=true&last=100"))
+        tails = {"HTTP": collect(http)}
         for name in ("app", "app*"):
-            tail = self.spawn("tail", "-f", "-n", "100000", "-o", "json", name, stdout=subprocess.PIPE)
-            tails[name] = self.collect(tail.stdout)
-        self.addCleanup(http.fp.raw._sock.shutdown, 2)
-        writer = Writer(self, "app")
+            command = node.command("tail", "-f", "-n", "100000", "-o", "json", name)
+            tail = cluster.spawn(*command, stdout=subprocess.PIPE)
+            tails[name] = collect(tail.stdout)
+        cluster.callback(http.fp.raw._sock.shutdown, 2)
+        writer = Writer(node, "app")
 
         def wait_for_shards_from(first):
             for name, records in tails.items():
-                self.wait_until(lambda: any(record["shard"] >= first for record in list(records)),
-                                f"the tail of {name} reads shard {first} or a later one")
+                wait_until(lambda: any(record["shard"] >= first for record in list(records)),
+                           f"the tail of {name} reads shard {first} or a later one")
 
         wait_for_shards_from(0)
-        self.logctl("streams", "set", "app", "--shards", "5")
+        node.logctl("streams", "set", "app", "--shards", "5")
         wait_for_shards_from(2)
         # Shard 0 takes the announcement along. The tails of one stream become wide.
-        self.logctl("shards", "move", "app/0", "--to", str(self.shards("app")[0]["group"] % 3 + 1))
-        self.assertEqual(self.api("PATCH", "/v1/streams/app", {"shard_count": 70})["shard_count"], 70)
+        node.logctl("shards", "move", "app/0", "--to",
+                    str(shards_of(node, "app")[0]["group"] % 3 + 1))
+        assert grow(node, 70)["shard_count"] == 70
         wait_for_shards_from(5)
         sent = writer.stop()
         for name, records in tails.items():
-            self.wait_until(lambda: len(records) >= sent, f"the tail of {name} has all records")
-            self.check_order(records, sent)
-        self.check_order(self.logctl_json("read", "app"), sent)
+            wait_until(lambda: len(records) >= sent, f"the tail of {name} has all records")
+            check_order(records, sent)
+        check_order(node.logctl_json("read", "app"), sent)
 
-    def test_idle_readers_and_cursors_find_added_shards(self):
-        self.logctl("streams", "create", "idle", "--shards", "1")
-        self.logctl("append", "idle", stdin="first\n")
-        cursor = self.directory / "cursor"
-        self.logctl("read", "idle", "--cursor-file", cursor)
-        with LiveTail(self.node, query='{stream="idle"}') as tail:
-            self.assertEqual(tail.lines(1)[0][1], "first")
-            self.logctl("streams", "set", "idle", "--shards", "3")
-            self.logctl("append", "idle/2", "--expect-offset", "0", stdin="second\n")
-            self.assertEqual(tail.lines(1)[0][1], "second")
-        self.assertEqual([r["msg"] for r in self.logctl_json("read", "idle", "--cursor-file", cursor)], ["second"])
+    def test_idle_readers_and_cursors_find_added_shards(self, cluster, node):
+        node.logctl("streams", "create", "idle", "--shards", "1")
+        node.logctl("append", "idle", stdin="first\n")
+        cursor = cluster.directory / "cursor"
+        node.logctl("read", "idle", "--cursor-file", cursor)
+        with LiveTail(node, query='{stream="idle"}') as tail:
+            assert tail.lines(1)[0][1] == "first"
+            node.logctl("streams", "set", "idle", "--shards", "3")
+            node.logctl("append", "idle/2", "--expect-offset", "0", stdin="second\n")
+            assert tail.lines(1)[0][1] == "second"
+        assert [r["msg"] for r in node.logctl_json("read", "idle", "--cursor-file", cursor)] == [
+            "second"]
 
-    def test_http_producers_keep_their_shards_and_pushes_use_new_ones(self):
-        self.logctl("streams", "create", "web", "--shards", "1")
+    def test_http_producers_keep_their_shards_and_pushes_use_new_ones(self, node):
+        node.logctl("streams", "create", "web", "--shards", "1")
 
         def append(producer, sequence):
-            reply = json.loads(self.node.request(
-                f"/v1/streams/web/records?producer={producer}&sequence={sequence}", b"line"))
+            reply = node.call(f"/v1/streams/web/records?producer={producer}&sequence={sequence}",
+                              b"line").ok().json()
             return reply["positions"][0]["shard"], reply.get("duplicate", False)
 
         def push(count):
             for _ in range(count):
-                Loki(self.node, {"X-Lignum-Stream": "web"}).push({"job": "a"}, [(time.time_ns(), "pushed")])
+                Loki(node, {"X-Lignum-Stream": "web"}).push(
+                    {"job": "a"}, [(time.time_ns(), "pushed")])
 
-        producers = [json.loads(self.node.request("/v1/producers", b""))["producer"] for _ in range(5)]
-        self.assertEqual({append(producer, 0) for producer in producers}, {(0, False)})
+        producers = [node.call("/v1/producers", b"").ok().json()["producer"] for _ in range(5)]
+        assert {append(producer, 0) for producer in producers} == {(0, False)}
         push(1)
-        self.logctl("streams", "set", "web", "--shards", "50")
-        self.assertEqual({append(producer, 0) for producer in producers}, {(0, True)})
-        self.assertEqual({append(producer, 1) for producer in producers}, {(0, False)})
+        node.logctl("streams", "set", "web", "--shards", "50")
+        assert {append(producer, 0) for producer in producers} == {(0, True)}
+        assert {append(producer, 1) for producer in producers} == {(0, False)}
         push(8)
-        self.assertGreater(len({record["shard"] for record in self.logctl_json("read", "web")}), 1)
+        assert len({record["shard"] for record in node.logctl_json("read", "web")}) > 1
 
-    def test_killed_agent_with_a_key_repeats_nothing(self):
-        self.logctl("streams", "create", "files", "--shards", "1")
-        path = self.directory / "app.log"
+    def test_killed_agent_with_a_key_repeats_nothing(self, cluster, node):
+        node.logctl("streams", "create", "files", "--shards", "1")
+        path = cluster.directory / "app.log"
         path.touch()
-        words = ("follow", path, "files", "--key", "host", "--state-file", self.directory / "state")
-        agent = self.spawn(*words, stderr=subprocess.DEVNULL)
+        words = ("follow", path, "files", "--key", "host", "--state-file",
+                 cluster.directory / "state")
+        agent = node.spawn_logctl(*words, stderr=subprocess.DEVNULL)
         lines = []
         for shards in (1, 50, 50, 50):
-            self.logctl("streams", "set", "files", "--shards", str(shards))
+            node.logctl("streams", "set", "files", "--shards", shards)
             lines.append(f"line {len(lines)}")
             with path.open("a") as file:
                 file.write(lines[-1] + "\n")
-            self.wait_until(lambda: len(self.logctl_json("read", "files")) == len(lines), "the line is sent")
-        agent.send_signal(signal.SIGKILL)
+            wait_until(lambda: len(node.logctl_json("read", "files")) == len(lines),
+                       "the line is sent")
+        agent.kill()
         agent.wait()
-        self.logctl(*words, "--once")
-        self.assertEqual([(record["shard"], record["msg"]) for record in self.logctl_json("read", "files")],
-                         [(0, line) for line in lines])
+        node.logctl(*words, "--once")
+        assert [(record["shard"], record["msg"])
+                for record in node.logctl_json("read", "files")] == [(0, line) for line in lines]
 
-    def test_a_seek_takes_a_cursor_from_before_the_growth(self):
+    def test_a_seek_takes_a_cursor_from_before_the_growth(self, cluster, node):
         def append(text):
             lines = (json.dumps({"key": f"k{key}", "msg": text}) + "\n" for key in range(KEYS))
-            self.logctl("append", "sought", "--records", stdin="".join(lines))
+            node.logctl("append", "sought", "--records", stdin="".join(lines))
 
-        whole, second = self.directory / "whole-cursor", self.directory / "second-cursor"
-        self.logctl("streams", "create", "sought", "--shards", "2")
+        whole, second = cluster.directory / "whole-cursor", cluster.directory / "second-cursor"
+        node.logctl("streams", "create", "sought", "--shards", "2")
         append("old")
-        self.logctl("read", "sought", "--cursor-file", whole)
-        self.logctl("read", "sought/1", "--cursor-file", second)
-        self.logctl("streams", "set", "sought", "--shards", "5")
+        node.logctl("read", "sought", "--cursor-file", whole)
+        node.logctl("read", "sought/1", "--cursor-file", second)
+        node.logctl("streams", "set", "sought", "--shards", "5")
         append("new")
-        done = self.run_logctl("consumers", "seek", "late", "sought", "--cursor-file", second)
-        self.assertIn("no position in shard 0", done.stderr)
-        self.logctl("consumers", "seek", "late", "sought", "--cursor-file", whole)
-        records = self.logctl_json("read", "sought", "--group", "late")
-        self.assertEqual([record["msg"] for record in records], ["new"] * KEYS)
+        done = node.run_logctl("consumers", "seek", "late", "sought", "--cursor-file", second)
+        assert "no position in shard 0" in done.stderr
+        node.logctl("consumers", "seek", "late", "sought", "--cursor-file", whole)
+        records = node.logctl_json("read", "sought", "--group", "late")
+        assert [record["msg"] for record in records] == ["new"] * KEYS
 
-    def test_refusals_change_nothing(self):
-        self.logctl("streams", "create", "fixed", "--shards", "3", "--retention", "1d")
-        self.logctl("streams", "create", "table", "--shards", "1", "--config", "cleanup.policy=compact")
-        self.logctl("consumers", "seek", "readers", "fixed", "--from", "start")
+    def test_refusals_change_nothing(self, node):
+        node.logctl("streams", "create", "fixed", "--shards", "3", "--retention", "1d")
+        node.logctl("streams", "create", "table", "--shards", "1", "--config",
+                    "cleanup.policy=compact")
+        node.logctl("consumers", "seek", "readers", "fixed", "--from", "start")
         for stream, flags, message in [
-                ("fixed", ("--shards", "2", "--retention", "2d"), "has 3 shards, and shards cannot be removed"),
+                ("fixed", ("--shards", "2", "--retention", "2d"),
+                 "has 3 shards, and shards cannot be removed"),
                 ("fixed", ("--shards", "0"), "at least 1 shard"),
                 ("fixed", ("--shards", "1025"), "between 1 and 1024"),
-                ("table", ("--shards", "2"), "cleanup.policy=compact, so it cannot get more shards"),
+                ("table", ("--shards", "2"),
+                 "cleanup.policy=compact, so it cannot get more shards"),
                 ("__consumer_offsets", ("--shards", "64"), "is internal")]:
-            done = self.run_logctl("streams", "set", stream, *flags)
-            self.assertEqual(done.returncode, 2, done.stderr)
-            self.assertIn(message, done.stderr)
-        stream = self.logctl_json("streams", "set", "fixed", "--shards", "3")[0]
-        self.assertEqual((stream["shard_count"], stream["retention_ms"]), (3, 86400000))
+            done = node.run_logctl("streams", "set", stream, *flags)
+            assert done.returncode == 2, done.stderr
+            assert message in done.stderr
+        stream = node.logctl_json("streams", "set", "fixed", "--shards", "3")[0]
+        assert (stream["shard_count"], stream["retention_ms"]) == (3, 86400000)
 
-    def test_only_a_size_limit_for_each_shard_grows(self):
-        self.logctl("streams", "create", "whole", "--shards", "2", "--retention-bytes", "8MiB")
-        self.logctl("streams", "create", "each", "--shards", "2", "--config", f"retention.bytes={4 << 20}")
-        self.assertEqual([self.logctl_json("streams", "set", name, "--shards", "3")[0]["retention_bytes"] >> 20
-                          for name in ("whole", "each")], [8, 12])
-
-
-class Backups(GrowthCase):
-    def test_backup_during_a_growth_restores_all_shards(self):
-        self.logctl("streams", "create", "app", "--shards", "2")
-        writer = Writer(self, "app")
-        self.wait_until(lambda: len(self.logctl_json("read", "app")) > KEYS, "records arrive")
-        self.logctl("streams", "set", "app", "--shards", "3")
-        backup = self.spawn("backups", "create", self.directory / "backups", stderr=subprocess.DEVNULL)
-        shards = 3
-        while backup.poll() is None and shards < 60:
-            shards += 1
-            self.api("PATCH", "/v1/streams/app", {"shard_count": shards})
-        self.assertEqual(backup.wait(60), 0)
-        writer.stop()
-        original = self.logctl_json("read", "app")
-        groups = [shard["group"] for shard in self.shards("app")]
-
-        restored = self.directory / "restored"
-        restored.mkdir()
-        subprocess.run([self.programs / "logd", "restore", self.directory / "backups", "--data", restored / "data"],
-                       check=True, capture_output=True, timeout=60)
-        cls = type(self)
-        cls.directory, cls.node = restored, self.start_node(restored)
-        records = self.logctl_json("read", "app")
-        self.assertGreater(len(records), KEYS)
-        self.assertEqual(records, original[:len(records)])
-        kept = [shard["group"] for shard in self.shards("app")]
-        self.assertEqual(kept, groups[:max(len(kept), 3)])
-        self.logctl("streams", "set", "app", "--shards", "61")
-        self.logctl("append", "app/60", "--expect-offset", "0", stdin="new\n")
+    def test_only_a_size_limit_for_each_shard_grows(self, node):
+        node.logctl("streams", "create", "whole", "--shards", "2", "--retention-bytes", "8MiB")
+        node.logctl("streams", "create", "each", "--shards", "2", "--config",
+                    f"retention.bytes={4 << 20}")
+        assert [node.logctl_json("streams", "set", name, "--shards", "3")[0][
+            "retention_bytes"] >> 20 for name in ("whole", "each")] == [8, 12]
 
 
-class Users(GrowthCase):
-    def test_quota_permission_and_audit_event(self):
-        self.logctl("users", "add", "root", "--admin")
-        logins = {}
-        for name, flags in [("owner", ("--manage", "a*", "--max-shards", "6")), ("writer", ("--write", "a*"))]:
-            logins[name] = self.directory / name
-            logins[name].write_text(self.logctl("users", "add", name, *flags))
-        self.logctl("streams", "create", "a", "--shards", "2", login=logins["owner"])
-        self.logctl("streams", "set", "a", "--shards", "5", login=logins["owner"])
-        self.node.stop()
-        self.node.restart()
-        for name, message in [("owner", "has created 5 of at most 6 shards"), ("writer", "may not manage")]:
-            self.assertIn(message, self.run_logctl("streams", "set", "a", "--shards", "7", login=logins[name]).stderr)
-        self.wait_until(lambda: "shards=5 (was 2)" in self.run_logctl("read", "__audit").stdout, "the event is copied")
-        self.logctl("streams", "delete", "a", "--yes")
-        self.logctl("streams", "create", "a", "--shards", "6", login=logins["owner"])
+def test_backup_during_a_growth_restores_all_shards(cluster, node, backups):
+    node.logctl("streams", "create", "app", "--shards", "2")
+    writer = Writer(node, "app")
+    wait_until(lambda: len(node.logctl_json("read", "app")) > KEYS, "records arrive")
+    node.logctl("streams", "set", "app", "--shards", "3")
+    backup = node.spawn_logctl("backups", "create", backups, stderr=subprocess.DEVNULL)
+    shards = 3
+    while backup.poll() is None and shards < 60:
+        shards += 1
+        grow(node, shards)
+    assert backup.wait(60) == 0
+    writer.stop()
+    original = node.logctl_json("read", "app")
+    groups = [shard["group"] for shard in shards_of(node, "app")]
+
+    restored = restore(cluster, backups, node.flags).start()
+    records = restored.logctl_json("read", "app")
+    assert len(records) > KEYS
+    assert records == original[:len(records)]
+    kept = [shard["group"] for shard in shards_of(restored, "app")]
+    assert kept == groups[:max(len(kept), 3)]
+    restored.logctl("streams", "set", "app", "--shards", "61")
+    restored.logctl("append", "app/60", "--expect-offset", "0", stdin="new\n")
 
 
-if __name__ == "__main__":
-    main()
+def test_quota_permission_and_audit_event(node):
+    node.add_user("root", "--admin")
+    owner = node.add_user("owner", "--manage", "a*", "--max-shards", "6")
+    writer = node.add_user("writer", "--write", "a*")
+    node.logctl("streams", "create", "a", "--shards", "2", login=owner)
+    node.logctl("streams", "set", "a", "--shards", "5", login=owner)
+    node.stop()
+    node.start()
+    for user, message in [(owner, "has created 5 of at most 6 shards"), (writer, "may not manage")]:
+        assert message in node.run_logctl("streams", "set", "a", "--shards", "7", login=user).stderr
+    wait_until(lambda: "shards=5 (was 2)" in node.run_logctl("read", "__audit").stdout,
+               "the event is copied")
+    node.logctl("streams", "delete", "a", "--yes")
+    node.logctl("streams", "create", "a", "--shards", "6", login=owner)
