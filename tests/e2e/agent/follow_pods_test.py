@@ -1,26 +1,24 @@
 """Tests the metadata of pods and the monitoring of `logctl follow`.
 
-A stand-in for the Kubernetes API lets the tests choose its failures. tests/deploy/kubernetes_test.py uses a real one.
+A stand-in for the Kubernetes API lets the tests choose its failures.
+tests/deploy/kubernetes_test.py uses a real one.
 """
 
 import contextlib
 import http.server
 import json
-import os
-import pathlib
 import re
 import shutil
 import socket
-import ssl
-import subprocess
-import tempfile
-import threading
 import time
-import urllib.error
 import urllib.parse
-import urllib.request
 
-from node_case import NodeCase, main
+import pytest
+
+from tests.harness import call, free_port, wait_until
+from tests.harness.certificates import make_certificate, server_tls
+
+ALWAYS = {"start": 1700000000, "end": 2000000000}
 
 
 class Pods(http.server.BaseHTTPRequestHandler):
@@ -28,7 +26,8 @@ class Pods(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):  # noqa: N802
         api, query = self.server, dict(urllib.parse.parse_qsl(self.path.partition("?")[2]))
-        allowed = self.headers["Authorization"] == "Bearer secret" and "spec.nodeName=host-1" in query["fieldSelector"]
+        allowed = self.headers[
+            "Authorization"] == "Bearer secret" and "spec.nodeName=host-1" in query["fieldSelector"]
         is_up = allowed and not api.is_down
         api.resumed = getattr(api, "resumed", False) or query["resourceVersion"] != "0"
         self.send_response(200 if is_up else 503)
@@ -38,8 +37,10 @@ class Pods(http.server.BaseHTTPRequestHandler):
         if "watch" not in query:
             return self.reply({"metadata": {"resourceVersion": str(len(api.events))}, "items": []})
         if api.error:
-            return self.reply({"type": "ERROR", "object": {"kind": "Status", "message": api.error, "code": 500}})
-        version, end = int(query["resourceVersion"]), time.monotonic() + min(int(query["timeoutSeconds"]), 2)
+            return self.reply({"type": "ERROR",
+                               "object": {"kind": "Status", "message": api.error, "code": 500}})
+        version, end = int(query["resourceVersion"]), time.monotonic() + min(
+            int(query["timeoutSeconds"]), 2)
         if version == 0:
             events = list(api.events)
             version = len(events)
@@ -47,7 +48,8 @@ class Pods(http.server.BaseHTTPRequestHandler):
                 if kind != "DELETED":
                     self.reply({"type": "ADDED", "object": pod})
         elif version < api.oldest_version:
-            return self.reply({"type": "ERROR", "object": {"kind": "Status", "metadata": {}, "code": 410}})
+            return self.reply({"type": "ERROR",
+                               "object": {"kind": "Status", "metadata": {}, "code": 410}})
         while True:
             for kind, pod in api.events[version:]:
                 version += 1
@@ -56,7 +58,8 @@ class Pods(http.server.BaseHTTPRequestHandler):
                 break
             time.sleep(0.02)
         if "allowWatchBookmarks" in query:
-            self.reply({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}})
+            self.reply({"type": "BOOKMARK",
+                        "object": {"metadata": {"resourceVersion": str(version)}}})
 
     def reply(self, value):
         with contextlib.suppress(OSError):
@@ -66,37 +69,32 @@ class Pods(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Agent(NodeCase):
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        (cls.directory / "token").write_text("secret\n")
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                        "-subj", "/CN=kubernetes", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key",
-                        "-out", "ca.crt"], cwd=cls.directory, check=True, capture_output=True)
+def put(api, name, event="MODIFIED", owner=None, **metadata):
+    owners = [{"kind": owner[0], "name": owner[1], "controller": True}] if owner else []
+    api.events.append((event, {
+        "metadata": {"namespace": "shop", "name": name, "uid": f"uid-{name}",
+                     "ownerReferences": owners, **metadata},
+        "spec": {"containers": [
+            {"name": "proxy", "image": "envoy"},
+            {"name": "app", "image": "shop:1.2", "env": [{"value": "hunter2"}]}]}}))
 
-    def setUp(self):
-        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.stream = self.root.name.replace("_", "x")
-        self.api = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Pods))
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(self.directory / "ca.crt", self.directory / "key")
-        self.api.socket = context.wrap_socket(self.api.socket, server_side=True)
-        self.api.events, self.api.is_down, self.api.oldest_version, self.api.error = [], False, 0, ""
-        threading.Thread(target=self.api.serve_forever).start()
-        self.addCleanup(self.api.shutdown)
-        # While this socket is bound, the kernel gives its port to no other test.
-        self.reserved = self.enterContext(socket.socket())
-        self.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.reserved.bind(("127.0.0.1", 0))
-        self.address = "%s:%d" % self.reserved.getsockname()
 
-    def put(self, name, event="MODIFIED", owner=None, **metadata):
-        owners = [{"kind": owner[0], "name": owner[1], "controller": True}] if owner else []
-        self.api.events.append((event, {
-            "metadata": {"namespace": "shop", "name": name, "uid": f"uid-{name}", "ownerReferences": owners, **metadata},
-            "spec": {"containers": [{"name": "proxy", "image": "envoy"},
-                                    {"name": "app", "image": "shop:1.2", "env": [{"value": "hunter2"}]}]}}))
+@pytest.fixture
+def api(cluster, root):
+    (root / "token").write_text("secret\n")
+    context = server_tls(make_certificate(root / "ca.crt", "IP:127.0.0.1"))
+    api = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Pods)
+    api.socket = context.wrap_socket(api.socket, server_side=True)
+    api.events, api.is_down, api.oldest_version, api.error = [], False, 0, ""
+    return cluster.serve(api)
+
+
+class Agent:
+    """The files, the stream and the monitoring port of the agents of one test."""
+
+    def __init__(self, cluster, node, stream, api_port):
+        self.cluster, self.root, self.node, self.stream = cluster, cluster.directory, node, stream
+        self.api_port, self.port = api_port, free_port()
 
     def log(self, name, uid=None):
         return self.root / f"pods/shop_{name}_{uid or 'uid-' + name}/app/0.log"
@@ -107,188 +105,203 @@ class Agent(NodeCase):
             file.write(f"2027-01-04T10:00:00.123456789Z stdout F {text}\n")
 
     def start(self, *flags):
-        with (self.root / "errors").open("w") as errors:
-            agent = subprocess.Popen(
-                [self.programs / "logctl", "--endpoints", self.node.endpoint, "--timeout", "30s", "follow",
-                 self.root / "pods/*/*/*.log", self.stream + "-{namespace}", "--state-file", self.root / "state",
-                 "--multiline", "off", "--kubernetes-node", "host-1", "--metrics-listen", self.address, *flags],
-                stderr=errors, env=os.environ | {
-                    "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self.api.server_address[1]),
-                    "LOGCTL_KUBERNETES_ACCOUNT": str(self.directory), "https_proxy": "http://127.0.0.1:1"})
-        self.addCleanup(agent.wait)
-        self.addCleanup(agent.kill)
-        return agent
+        (self.root / "errors").unlink(missing_ok=True)
+        command = self.node.command(
+            "follow", self.root / "pods/*/*/*.log", self.stream + "-{namespace}", "--state-file",
+            self.root / "state", "--multiline", "off", "--kubernetes-node", "host-1",
+            "--metrics-listen", f"127.0.0.1:{self.port}", *flags, login=[])
+        return self.cluster.spawn(*command, log="errors", env={
+            "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": self.api_port,
+            "LOGCTL_KUBERNETES_ACCOUNT": self.root, "https_proxy": "http://127.0.0.1:1"})
 
     def records(self, *query):
-        done = self.run_logctl("read", self.stream + "-shop", *query, "-o", "json")
-        return {record["msg"]: record["fields"] for record in map(json.loads, done.stdout.splitlines())}
+        done = self.node.run_logctl("read", self.stream + "-shop", *query, "-o", "json")
+        return {record["msg"]: record["fields"]
+                for record in map(json.loads, done.stdout.splitlines())}
 
     def await_lines(self, *lines):
-        self.wait_until(lambda: self.records().keys() >= set(lines), f"{lines} arrive")
-        self.assertCountEqual(self.logctl("read", self.stream + "-shop", "-o", "cat").splitlines(), lines)
+        wait_until(lambda: self.records().keys() >= set(lines), f"{lines} arrive")
+        assert sorted(self.node.logctl("read", self.stream + "-shop", "-o",
+                                       "cat").splitlines()) == sorted(lines)
 
     def await_message(self, text):
-        self.wait_until(lambda: text in (self.root / "errors").read_text(), f"the agent prints {text!r}")
+        wait_until(lambda: text in (self.root / "errors").read_text(), f"the agent prints {text!r}")
 
     def get(self, path):
         try:
-            return urllib.request.urlopen(f"http://{self.address}{path}", timeout=30).read().decode()
-        except urllib.error.HTTPError as error:
-            return f"{error.code} {error.read().decode()}"
-        except urllib.error.URLError:
+            reply = call(f"http://127.0.0.1:{self.port}{path}")
+        except ConnectionError:
             return ""
+        return reply.text if reply.status == 200 else f"{reply.status} {reply.text}"
 
     def await_metrics(self, **wanted):
         def found():
             return dict(re.findall(r"^lignum_agent_(\w+)\S* (\d+)$", self.get("/metrics"), re.M))
-        self.wait_until(lambda: found().items() >= {name: str(value) for name, value in wanted.items()}.items(), wanted)
-
-    def test_records_have_the_workload_service_image_and_labels(self):
-        self.put("web-5d9c-x", owner=("ReplicaSet", "web-5d9c"),
-                 labels={"pod-template-hash": "5d9c", "app.kubernetes.io/name": "checkout", "app": "old", "pod": "forged"})
-        self.put("db-0", owner=("StatefulSet", "db"), labels={"app": "postgres"})
-        self.put("cron", owner=("Job", "report-29985720"))
-        self.put("job", owner=("Job", "migrate-20270104"), annotations={"resource.opentelemetry.io/service.name": "schema"})
-        self.put("etcd-host-1", owner=("Node", "host-1"), annotations={"kubernetes.io/config.mirror": "hash"})
-        self.put("bare", labels={f"l{number:04}": "x" for number in range(2000)})
-        self.put("huge", owner=("Widget", "w" * 600_000))
-        self.write("huge", "huge")
-        for name in "web-5d9c-x", "db-0", "cron", "job", "bare":
-            self.write(name, name)
-        self.write("etcd-host-1", "static", uid="hash")
-        self.write("db-0", "own service_name=pay")
-        self.assertEqual(self.start("--create", "--once").wait(60), 0)
-        records = self.records()
-        self.assertEqual({line: (fields["workload"], fields.get("service_name")) for line, fields in records.items()}, {
-            "web-5d9c-x": ("web", "checkout"), "db-0": ("db", "postgres"), "cron": ("report", "report"),
-            "job": ("migrate-20270104", "schema"), "static": ("etcd", "etcd"), "bare": ("bare", "bare"),
-            "own service_name=pay": ("db", None), "huge": ("w" * 320,) * 2})
-        web = records["web-5d9c-x"]
-        self.assertEqual((web["pod"], web["label.pod"], web["container_image"]), ("web-5d9c-x", "forged", "shop:1.2"))
-        self.assertNotIn("label.pod-template-hash", web)
-        self.assertEqual(int(records["bare"]["labels_omitted"]), 2000 - str(records["bare"]).count("label."))
-        self.assertLess(len(records["bare"]), 64)
-        self.assertEqual(list(self.records("label.app.kubernetes.io/name=checkout")), ["web-5d9c-x"])
-        self.assertEqual(list(self.records("service_name=pay")), ["own service_name=pay"])
-        self.assertNotIn("label.", self.logctl("read", self.stream + "-shop"))
-        self.assertNotIn("hunter2", (self.root / "state.pods").read_text())
-
-        def loki(path, query):
-            return json.loads(self.node.request(f"/loki/api/v1/{path}?start=1700000000&end=2000000000&"
-                                                + urllib.parse.urlencode({"query": query})))["data"]
-        self.assertEqual(len(loki("query_range", '{service_name="postgres", label_app="postgres"}')["result"]), 2)
-        for names in loki("labels", '{service_name="checkout"}'), loki("series", '{service_name="checkout"}')[0]:
-            self.assertIn("label_app_kubernetes_io_name", names)
-            self.assertNotIn("file_position", names)
-
-    def test_a_line_cannot_name_another_workload(self):
-        self.put("db", owner=("StatefulSet", "db"), labels={"team": "payments"})
-        self.write("db", '{"msg":"failed","workload":"batch","label_team":"other"}')
-        self.assertEqual(self.start("--create", "--once", "--json").wait(60), 0)
-        counted = self.logctl("count", self.stream + "-shop", "--by", "workload")
-        self.assertIn("db", counted)
-        self.assertNotIn("batch", counted)
-        query = urllib.parse.urlencode({"query": '{stream="%s-shop", workload="db", label_team="payments"}' % self.stream})
-        self.assertIn("failed", str(self.node.request("/loki/api/v1/query_range?start=1700000000&end=2000000000&" + query)))
-
-    def test_exclusion_outlasts_its_annotation_and_new_labels_apply(self):
-        self.put("web", annotations={"lignum/exclude": "yes"})
-        self.put("db", annotations={"lignum/exclude": "false"})
-        self.put("marked", annotations={"lignum/exclude": ""})
-        self.write("marked", "private too")
-        self.write("web", "private")
-        self.write("db", "public")
-        # This name is also part of every path.
-        shutil.copytree(self.log("web").parent, self.log("web").parent.with_name("pods"))
-        agent = self.start("--create")
-        self.await_lines("public")
-        self.put("web")
-        self.put("db", labels={"team": "payments"})
-        self.wait_until(lambda: "payments" in (self.root / "state.pods").read_text(), "the agent sees the changes")
-        self.write("db", "later")
-        self.await_lines("public", "later")
-        self.assertEqual(self.records()["later"]["label.team"], "payments")
-        agent.terminate()
-        agent.wait()
-        self.write("web", "still private")
-        self.assertEqual(self.start("--create", "--once").wait(60), 0)
-        self.assertEqual(int(self.logctl("count", self.stream + "-*")), 2)
-
-    def test_without_the_api_known_pods_flow_and_unknown_ones_wait(self):
-        self.put("web", labels={"team": "payments"})
-        self.put("vault", annotations={"lignum/exclude": "true"})
-        self.write("web", "first")
-        agent = self.start("--create")
-        self.await_lines("first")
-        self.wait_until(lambda: self.get("/readyz") == "ok\n", "the agent is ready")
-        self.api.is_down = True
-        self.await_message("etcd is away; the lines of known pods are still sent")
-        agent.kill()
-        agent.wait()
-
-        self.put("new")
-        self.put("hidden", annotations={"lignum/exclude": "true"})
-        for name in "web", "vault", "new", "hidden", "brief", "never":
-            self.write(name, name)
-        self.start("--create")
-        self.await_lines("first", "web")
-        self.assertEqual(self.records()["web"]["label.team"], "payments")
-        self.await_message("is not read until the Kubernetes API lists its pod, which may be excluded; 3 more")
-        self.await_metrics(waiting_files=4, api_failing=1)
-        self.assertRegex(self.get("/readyz"), "^503 .*etcd is away")
-        self.assertEqual(self.get("/livez"), "ok\n")
-        # Waiting files stay open, so they survive a rotation and a deletion.
-        self.log("new").rename(f"{self.log('new')}.20270104-100000")
-        self.write("new", "rotated")
-        self.put("brief")
-        for name in "brief", "never":
-            shutil.rmtree(self.log(name).parents[1])
-        self.api.is_down = False
-        self.await_message("uid-never was deleted before this agent could see whether it is excluded")
-        self.await_metrics(waiting_files=0, lag_bytes=0)
-        self.await_lines("first", "web", "new", "rotated", "brief")
-
-    def test_watch_resumes_after_an_outage_or_starts_again(self):
-        self.put("first")
-        self.write("first", "first")
-        self.start("--create")
-        self.await_lines("first")
-        self.wait_until(lambda: self.api.resumed, "the agent has a version")
-        self.api.is_down = True
-        self.await_message("etcd is away")
-        # Only a watch that resumes can report this pod.
-        self.put("brief")
-        self.put("brief", "DELETED")
-        self.write("brief", "brief")
-        self.api.is_down = False
-        self.await_lines("first", "brief")
-        self.await_message("the Kubernetes API responds again")
-        self.api.is_down = True
-        self.wait_until(lambda: self.get("/readyz") != "ok\n", "the watch has ended")
-        self.put("late")
-        self.write("late", "late")
-        self.api.oldest_version, self.api.is_down = len(self.api.events), False
-        self.await_lines("first", "brief", "late")
-
-    def test_once_fails_if_a_pod_is_unknown(self):
-        self.put("web")
-        self.write("web", "line")
-        self.api.error = "the storage is too old"
-        self.assertEqual(self.start("--create", "--once").wait(60), 7)
-        self.await_message(self.api.error)
-        self.await_message("is not read until")
-
-    def test_missing_stream_shows_in_the_probe_and_the_metrics(self):
-        self.put("web")
-        self.write("web", "line")
-        self.start()
-        self.await_metrics(blocked=1, errors_total=1, lag_bytes=self.log("web").stat().st_size)
-        self.assertRegex(self.get("/readyz"), f"^503 {self.stream}-shop: ")
-        self.enterContext(socket.create_connection(self.reserved.getsockname())).sendall(b"GET /rea")
-        self.logctl("streams", "create", self.stream + "-shop")
-        self.await_metrics(blocked=0, lag_bytes=0, records_total=1)
-        self.assertEqual(self.logctl("ready", "http://" + self.address), "ok\n")
+        wait_until(lambda: found().items() >= {name: str(value) for name,
+                                               value in wanted.items()}.items(), wanted)
 
 
-if __name__ == "__main__":
-    main()
+@pytest.fixture
+def agent(cluster, node, stream, api):
+    return Agent(cluster, node, stream, api.server_port)
+
+
+def test_records_have_the_workload_service_image_and_labels(node, root, api, agent):
+    put(api, "web-5d9c-x", owner=("ReplicaSet", "web-5d9c"),
+             labels={"pod-template-hash": "5d9c", "app.kubernetes.io/name": "checkout",
+                     "app": "old", "pod": "forged"})
+    put(api, "db-0", owner=("StatefulSet", "db"), labels={"app": "postgres"})
+    put(api, "cron", owner=("Job", "report-29985720"))
+    put(api, "job", owner=("Job", "migrate-20270104"),
+        annotations={"resource.opentelemetry.io/service.name": "schema"})
+    put(api, "etcd-host-1", owner=("Node", "host-1"),
+        annotations={"kubernetes.io/config.mirror": "hash"})
+    put(api, "bare", labels={f"l{number:04}": "x" for number in range(2000)})
+    put(api, "huge", owner=("Widget", "w" * 600_000))
+    agent.write("huge", "huge")
+    for name in "web-5d9c-x", "db-0", "cron", "job", "bare":
+        agent.write(name, name)
+    agent.write("etcd-host-1", "static", uid="hash")
+    agent.write("db-0", "own service_name=pay")
+    assert agent.start("--create", "--once").wait(60) == 0
+    records = agent.records()
+    assert {line: (fields["workload"], fields.get("service_name"))
+            for line, fields in records.items()} == {
+        "web-5d9c-x": ("web", "checkout"), "db-0": ("db", "postgres"), "cron": ("report", "report"),
+        "job": ("migrate-20270104", "schema"), "static": ("etcd", "etcd"), "bare": ("bare", "bare"),
+        "own service_name=pay": ("db", None), "huge": ("w" * 320,) * 2}
+    web = records["web-5d9c-x"]
+    assert (web["pod"], web["label.pod"], web["container_image"]) == (
+        "web-5d9c-x", "forged", "shop:1.2")
+    assert "label.pod-template-hash" not in web
+    assert int(records["bare"]["labels_omitted"]) == 2000 - str(records["bare"]).count("label.")
+    assert len(records["bare"]) < 64
+    assert list(agent.records("label.app.kubernetes.io/name=checkout")) == ["web-5d9c-x"]
+    assert list(agent.records("service_name=pay")) == ["own service_name=pay"]
+    assert "label." not in node.logctl("read", agent.stream + "-shop")
+    assert "hunter2" not in (root / "state.pods").read_text()
+
+    def loki(path, query):
+        return node.get(f"/loki/api/v1/{path}", query=query, **ALWAYS)["data"]
+    assert len(loki("query_range",
+                    '{service_name="postgres", label_app="postgres"}')["result"]) == 2
+    checkout = '{service_name="checkout"}'
+    for names in loki("labels", checkout), loki("series", checkout)[0]:
+        assert "label_app_kubernetes_io_name" in names
+        assert "file_position" not in names
+
+
+def test_a_line_cannot_name_another_workload(node, api, agent):
+    put(api, "db", owner=("StatefulSet", "db"), labels={"team": "payments"})
+    agent.write("db", '{"msg":"failed","workload":"batch","label_team":"other"}')
+    assert agent.start("--create", "--once", "--json").wait(60) == 0
+    counted = node.logctl("count", agent.stream + "-shop", "--by", "workload")
+    assert "db" in counted
+    assert "batch" not in counted
+    query = '{stream="%s-shop", workload="db", label_team="payments"}' % agent.stream
+    assert "failed" in str(node.get("/loki/api/v1/query_range", query=query, **ALWAYS))
+
+
+def test_exclusion_outlasts_its_annotation_and_new_labels_apply(node, root, api, agent):
+    put(api, "web", annotations={"lignum/exclude": "yes"})
+    put(api, "db", annotations={"lignum/exclude": "false"})
+    put(api, "marked", annotations={"lignum/exclude": ""})
+    agent.write("marked", "private too")
+    agent.write("web", "private")
+    agent.write("db", "public")
+    # This name is also part of every path.
+    shutil.copytree(agent.log("web").parent, agent.log("web").parent.with_name("pods"))
+    process = agent.start("--create")
+    agent.await_lines("public")
+    put(api, "web")
+    put(api, "db", labels={"team": "payments"})
+    wait_until(lambda: "payments" in (root / "state.pods").read_text(),
+               "the agent sees the changes")
+    agent.write("db", "later")
+    agent.await_lines("public", "later")
+    assert agent.records()["later"]["label.team"] == "payments"
+    process.terminate()
+    process.wait()
+    agent.write("web", "still private")
+    assert agent.start("--create", "--once").wait(60) == 0
+    assert int(node.logctl("count", agent.stream + "-*")) == 2
+
+
+def test_without_the_api_known_pods_flow_and_unknown_ones_wait(api, agent):
+    put(api, "web", labels={"team": "payments"})
+    put(api, "vault", annotations={"lignum/exclude": "true"})
+    agent.write("web", "first")
+    process = agent.start("--create")
+    agent.await_lines("first")
+    wait_until(lambda: agent.get("/readyz") == "ok\n", "the agent is ready")
+    api.is_down = True
+    agent.await_message("etcd is away; the lines of known pods are still sent")
+    process.kill()
+    process.wait()
+
+    put(api, "new")
+    put(api, "hidden", annotations={"lignum/exclude": "true"})
+    for name in "web", "vault", "new", "hidden", "brief", "never":
+        agent.write(name, name)
+    agent.start("--create")
+    agent.await_lines("first", "web")
+    assert agent.records()["web"]["label.team"] == "payments"
+    agent.await_message(
+        "is not read until the Kubernetes API lists its pod, which may be excluded; 3 more")
+    agent.await_metrics(waiting_files=4, api_failing=1)
+    assert re.search("^503 .*etcd is away", agent.get("/readyz"))
+    assert agent.get("/livez") == "ok\n"
+    # Waiting files stay open, so they survive a rotation and a deletion.
+    agent.log("new").rename(f"{agent.log('new')}.20270104-100000")
+    agent.write("new", "rotated")
+    put(api, "brief")
+    for name in "brief", "never":
+        shutil.rmtree(agent.log(name).parents[1])
+    api.is_down = False
+    agent.await_message("uid-never was deleted before this agent could see whether it is excluded")
+    agent.await_metrics(waiting_files=0, lag_bytes=0)
+    agent.await_lines("first", "web", "new", "rotated", "brief")
+
+
+def test_watch_resumes_after_an_outage_or_starts_again(api, agent):
+    put(api, "first")
+    agent.write("first", "first")
+    agent.start("--create")
+    agent.await_lines("first")
+    wait_until(lambda: api.resumed, "the agent has a version")
+    api.is_down = True
+    agent.await_message("etcd is away")
+    # Only a watch that resumes can report this pod.
+    put(api, "brief")
+    put(api, "brief", "DELETED")
+    agent.write("brief", "brief")
+    api.is_down = False
+    agent.await_lines("first", "brief")
+    agent.await_message("the Kubernetes API responds again")
+    api.is_down = True
+    wait_until(lambda: agent.get("/readyz") != "ok\n", "the watch has ended")
+    put(api, "late")
+    agent.write("late", "late")
+    api.oldest_version, api.is_down = len(api.events), False
+    agent.await_lines("first", "brief", "late")
+
+
+def test_once_fails_if_a_pod_is_unknown(api, agent):
+    put(api, "web")
+    agent.write("web", "line")
+    api.error = "the storage is too old"
+    assert agent.start("--create", "--once").wait(60) == 7
+    agent.await_message(api.error)
+    agent.await_message("is not read until")
+
+
+def test_missing_stream_shows_in_the_probe_and_the_metrics(cluster, node, api, agent):
+    put(api, "web")
+    agent.write("web", "line")
+    agent.start()
+    agent.await_metrics(blocked=1, errors_total=1, lag_bytes=agent.log("web").stat().st_size)
+    assert re.search(f"^503 {agent.stream}-shop: ", agent.get("/readyz"))
+    cluster.enter_context(socket.create_connection(("127.0.0.1", agent.port))).sendall(b"GET /rea")
+    node.logctl("streams", "create", agent.stream + "-shop")
+    agent.await_metrics(blocked=0, lag_bytes=0, records_total=1)
+    assert node.logctl("ready", f"http://127.0.0.1:{agent.port}") == "ok\n"

@@ -1,4 +1,4 @@
-"""Tests that `logctl follow` stores the same records wherever rotations and restarts cut a container's log."""
+"""`logctl follow` stores the same records wherever rotations and restarts cut a container's log."""
 
 import gzip
 import itertools
@@ -7,16 +7,16 @@ import pathlib
 import random
 import shutil
 import signal
-import subprocess
-import tempfile
 
-from node_case import NodeCase, main
+import pytest
+
+from tests.harness import wait_until
 
 MASK = ["--mask", r"password=(\S+)"]
 
 
 class Container:
-    """Writes records to both outputs, in interleaved parts. `records` has them in the order of their first parts."""
+    """Writes records to both outputs, in interleaved parts. `records` is in order of beginning."""
 
     def __init__(self, root, seed, frames_max):
         self.random = random.Random(seed)
@@ -34,7 +34,8 @@ class Container:
         if self.is_docker:
             entry = json.dumps({"log": part, "stream": output, "time": time}) + "\n"
         else:
-            entry = f"{time} {output} F {part}" if part.endswith("\n") else f"{time} {output} P {part}\n"
+            entry = f"{time} {output} F {part}" if part.endswith(
+                "\n") else f"{time} {output} P {part}\n"
         with self.log.open("a") as log:
             log.write(entry)
 
@@ -66,22 +67,20 @@ class Container:
         return rotated
 
 
-class SplitLines(NodeCase):
-    def setUp(self):
-        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.stream, self.state = self.root.name, self.root / "state"
-        self.logctl("streams", "create", self.stream, "--shards", "1")
-        self.follow = ["follow", self.root / "*/*.log", self.stream, "--state-file", self.state, *MASK]
+class Agent:
+    def __init__(self, node, root, stream):
+        self.node, self.root, self.stream, self.state = node, root, stream, root / "state"
+        self.words = ["follow", root / "*/*.log", stream, "--state-file", self.state, *MASK]
 
     def stored(self):
         messages = {}
-        for record in self.logctl_json("read", self.stream):
+        for record in self.node.logctl_json("read", self.stream):
             messages.setdefault(record["fields"]["file"], []).append(record["msg"])
         return messages
 
     def assert_follows(self, containers):
-        self.logctl(*self.follow, "--once")
-        self.assertEqual(self.stored(), {str(one.log): one.records for one in containers})
+        self.node.logctl(*self.words, "--once")
+        assert self.stored() == {str(one.log): one.records for one in containers}
 
     def forget_positions(self):
         """Leaves the state of an agent that was killed before it saved any position."""
@@ -90,82 +89,87 @@ class SplitLines(NodeCase):
             file["position"] = 0
         self.state.write_text(json.dumps(state | {"unconfirmed": [{"shard": 0, "offset": 0}]}))
 
-    def test_lines_survive_rotations_and_signals(self):
-        containers = [Container(self.root, seed, frames_max=0) for seed in range(12)]
-        self.logctl(*self.follow, "--once")
-        for number, stop in enumerate([signal.SIGKILL, signal.SIGTERM, signal.SIGKILL, signal.SIGKILL]):
-            with subprocess.Popen([self.programs / "logctl", "-q", "--token-file", self.directory / "data/token",
-                                   "--endpoints", self.node.endpoint, *self.follow, "--multiline", "off"]) as agent:
-                try:
-                    for step in range(2):
-                        for one in containers:
-                            one.write()
-                            if one.random.random() < 0.6:
-                                one.rotate()
-                        # The first record of a new container shows that the agent has caught up.
-                        new = Container(self.root, 100 + 2 * number + step, frames_max=0)
-                        new.write()
-                        new.finish()
-                        containers.append(new)
-                        self.wait_until(lambda: str(new.log) in self.stored(), "the agent has caught up")
-                finally:
-                    agent.send_signal(stop)
-        for one in containers:
-            one.finish()
-        self.assert_follows(containers)
-
-    def test_stack_traces_survive_rotations_and_compression_while_stopped(self):
-        containers = [Container(self.root, seed, frames_max=3) for seed in range(20)]
-        for one in containers:
-            one.write()
-            one.finish()
-        self.assert_follows(containers)
-        for one in containers:
-            archives = one.random.randint(0, 3)
-            for number in range(4):
-                one.write()
-                rotated = one.rotate()
-                if number < archives:
-                    pathlib.Path(f"{rotated}.gz").write_bytes(gzip.compress(rotated.read_bytes()))
-                    shutil.copystat(rotated, f"{rotated}.gz")
-                    rotated.unlink()
-            one.finish()
-        self.assert_follows(containers)
-        self.forget_positions()
-        self.assert_follows(containers)
-
     def split(self, head, tail):
         one = Container(self.root, 0, frames_max=0)
-        self.logctl(*self.follow, "--once")
+        self.node.logctl(*self.words, "--once")
         one.write_entry("stdout", head)
         one.rotate()
         one.write_entry("stdout", tail)
         return one
 
-    def test_joined_line_is_not_repeated_after_the_state_is_lost(self):
-        one = self.split("pass", "word=hunter2\n")
-        one.records.append("password=***")
-        self.assert_follows([one])
-        self.state.write_text("corrupt")
-        self.assert_follows([one])
 
-    def test_no_half_of_a_dropped_line_is_sent_after_a_crash(self):
-        self.logctl("ingest-rules", "add", "probes", self.stream, "probe", "--drop", "--yes")
-        one = self.split("pro", "be\n")
+@pytest.fixture
+def agent(node, root, stream):
+    node.logctl("streams", "create", stream, "--shards", "1")
+    return Agent(node, root, stream)
+
+
+def test_lines_survive_rotations_and_signals(cluster, node, root, agent):
+    containers = [Container(root, seed, frames_max=0) for seed in range(12)]
+    node.logctl(*agent.words, "--once")
+    for number, stop in enumerate([signal.SIGKILL, signal.SIGTERM, signal.SIGKILL, signal.SIGKILL]):
+        process = cluster.spawn(*node.command("-q", *agent.words, "--multiline", "off"))
+        for step in range(2):
+            for one in containers:
+                one.write()
+                if one.random.random() < 0.6:
+                    one.rotate()
+            # The first record of a new container shows that the agent has caught up.
+            new = Container(root, 100 + 2 * number + step, frames_max=0)
+            new.write()
+            new.finish()
+            containers.append(new)
+            wait_until(lambda: str(new.log) in agent.stored(), "the agent has caught up")
+        process.send_signal(stop)
+        process.wait()
+    for one in containers:
+        one.finish()
+    agent.assert_follows(containers)
+
+
+def test_stack_traces_survive_rotations_and_compression_while_stopped(root, agent):
+    containers = [Container(root, seed, frames_max=3) for seed in range(20)]
+    for one in containers:
         one.write()
         one.finish()
-        self.assert_follows([one])
-        self.forget_positions()
-        self.assert_follows([one])
+    agent.assert_follows(containers)
+    for one in containers:
+        archives = one.random.randint(0, 3)
+        for number in range(4):
+            one.write()
+            rotated = one.rotate()
+            if number < archives:
+                pathlib.Path(f"{rotated}.gz").write_bytes(gzip.compress(rotated.read_bytes()))
+                shutil.copystat(rotated, f"{rotated}.gz")
+                rotated.unlink()
+        one.finish()
+    agent.assert_follows(containers)
+    agent.forget_positions()
+    agent.assert_follows(containers)
 
-    def test_restarted_container_does_not_continue_a_line(self):
-        one = Container(self.root, 0, frames_max=0)
-        one.write_entry("stdout", "dying")
-        one.log = one.log.with_name("1.log")
-        one.write_entry("stdout", "started\n")
-        self.logctl(*self.follow, "--once")
-        self.assertCountEqual(self.stored().values(), [["dying"], ["started"]])
+
+def test_joined_line_is_not_repeated_after_the_state_is_lost(agent):
+    one = agent.split("pass", "word=hunter2\n")
+    one.records.append("password=***")
+    agent.assert_follows([one])
+    agent.state.write_text("corrupt")
+    agent.assert_follows([one])
 
 
-if __name__ == "__main__":
-    main()
+def test_no_half_of_a_dropped_line_is_sent_after_a_crash(node, agent):
+    node.logctl("ingest-rules", "add", "probes", agent.stream, "probe", "--drop", "--yes")
+    one = agent.split("pro", "be\n")
+    one.write()
+    one.finish()
+    agent.assert_follows([one])
+    agent.forget_positions()
+    agent.assert_follows([one])
+
+
+def test_restarted_container_does_not_continue_a_line(node, root, agent):
+    one = Container(root, 0, frames_max=0)
+    one.write_entry("stdout", "dying")
+    one.log = one.log.with_name("1.log")
+    one.write_entry("stdout", "started\n")
+    node.logctl(*agent.words, "--once")
+    assert sorted(agent.stored().values()) == [["dying"], ["started"]]
