@@ -1,215 +1,215 @@
-"""Only one copy of a cluster uses its tier, and expiry spares the backups that another node still needs.
+"""Only one copy of a cluster uses its tier, and expiry spares backups that another node needs."""
 
-Usage: tier_clone_test.py PROGRAMS [TEST...]
-"""
-
-import json
 import os
-import pathlib
+import re
 import shutil
-import subprocess
-import sys
-import unittest
 
-import secrets_test
-from secrets_test import wait_for
+import pytest
+
+from tests.harness import output_of, run, wait_until
 
 REFUSAL = "belongs to another copy of this cluster"
 
 
-class Clone(secrets_test.Case):
-    def setUp(self):
-        super().setUp()
-        self.store = self.directory / "store"
-        self.store.mkdir()
-        self.original = self.start("original", "--backup-url", self.store)
-        self.original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
-        wait_for(lambda: " stored in " in self.original.log(), self.original.log)
-        self.back_up(self.original, "--retention", "1d")
-        self.original.stop()
-        shutil.copytree(self.original.data, self.directory / "clone")
-        self.clone = self.start("clone", "--backup-url", self.store)
+def back_up(node, store, *flags):
+    done = node.run_logctl("backups", "create", store, *flags)
+    assert done.returncode == 0, done.stderr
+    return done.stderr
 
-    def back_up(self, node, *flags):
-        done = node.run("backups", "create", self.store, *flags)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return done.stderr
 
-    def assert_refused(self, node):
-        files = set(self.store.glob("*/*/*"))
-        done = node.run("backups", "create", self.store, "--retention", "1ms")
-        self.assertNotEqual(done.returncode, 0)
-        self.assertIn(REFUSAL, done.stderr)
-        self.assertLessEqual(files, set(self.store.glob("*/*/*")))
+def assert_refused(node, store):
+    files = set(store.glob("*/*/*"))
+    done = node.run_logctl("backups", "create", store, "--retention", "1ms")
+    assert done.returncode != 0
+    assert REFUSAL in done.stderr
+    assert files <= set(store.glob("*/*/*"))
 
-    def test_refused_copy_says_so_although_the_backups_are_recent(self):
-        self.back_up(self.clone)
-        self.original.flags += ("--backup-interval", "3s")
-        self.assertTrue(self.original.start())
-        wait_for(lambda: self.back_up(self.clone) is not None and REFUSAL in self.original.run("status").stdout,
-                 self.original.log)
 
-    def test_clone_on_another_host_is_refused_while_the_original_is_silent(self):
-        self.clone.stop()
-        self.clone.flags += ("--advertise", f"localhost:{self.clone.port}")
-        self.assertTrue(self.clone.start())
-        wait_for(lambda: "localhost" in self.clone.run("status", "-o", "json").stdout)
-        self.assert_refused(self.clone)
-        self.assertTrue(self.original.start())
-        self.back_up(self.original)
+class TestClone:
+    @pytest.fixture
+    def original(self, cluster, store):
+        """A stopped node that has published its tier."""
+        original = cluster.start_node("--groups", "1", "--backup-url", store)
+        original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+        original.wait_for_log(" stored in ")
+        back_up(original, store, "--retention", "1d")
+        original.stop()
+        return original
 
-    def test_policy_tiers_no_stream_in_a_clone_without_the_location(self):
-        self.clone.logctl("policies", "add", "new-*", "--local-retention", "1h")
-        self.clone.stop()
-        self.clone.flags = ()
-        self.assertTrue(self.clone.start())
-        self.clone.logctl("streams", "create", "new-app")
-        self.assertNotIn("local_retention_ms", self.clone.logctl("streams", "describe", "new-app", "-o", "json"))
+    @pytest.fixture
+    def clone(self, cluster, original):
+        clone = cluster.add_node(*original.flags, name="clone", join=False)
+        shutil.copytree(original.data, clone.data)
+        return clone.start()
 
-    def test_only_the_owner_expires_records(self):
+    def test_refused_copy_says_so_although_the_backups_are_recent(self, store, original, clone):
+        back_up(clone, store)
+        original.flags += ("--backup-interval", "3s")
+        original.start()
+        wait_until(lambda: back_up(clone, store) is not None and REFUSAL
+                   in original.run_logctl("status").stdout)
+
+    def test_clone_on_another_host_is_refused_while_the_original_is_silent(self, store, original,
+                                                                           clone):
+        clone.stop()
+        clone.flags += ("--advertise", f"localhost:{clone.port}")
+        clone.start()
+        wait_until(lambda: "localhost" in clone.run_logctl("status", "-o", "json").stdout)
+        assert_refused(clone, store)
+        original.start()
+        back_up(original, store)
+
+    def test_policy_tiers_no_stream_in_a_clone_without_the_location(self, clone):
+        clone.logctl("policies", "add", "new-*", "--local-retention", "1h")
+        clone.stop()
+        clone.flags = ["--groups", "1"]
+        clone.start()
+        clone.logctl("streams", "create", "new-app")
+        described = clone.logctl("streams", "describe", "new-app", "-o", "json")
+        assert "local_retention_ms" not in described
+
+    def test_only_the_owner_expires_records(self, store, original, clone):
         def is_offloaded():
-            self.back_up(self.original)
-            shard = json.loads(self.original.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
+            back_up(original, store)
+            shard = original.logctl_json("streams", "describe", "app")[0]["shards"][0]
             return shard.get("tier", {}).get("offloaded_records") == 1
 
-        self.assertTrue(self.original.start())
-        self.original.logctl("append", "app", stdin="only here\n")
-        wait_for(is_offloaded, self.original.log)
-        # Expiry spares new objects in any case.
-        for path in self.store.glob("*/data/*"):
-            os.utime(path, (1, 1))
-        self.assert_refused(self.clone)
-        self.assertEqual(self.original.logctl("read", "app", "-o", "raw"), "only here\n")
-        self.assertNotEqual(self.clone.run("backups", "create", self.store, "--claim").returncode, 0)
-        self.back_up(self.clone, "--claim", "--yes")
-        self.assert_refused(self.original)
-        self.assertRegex(self.back_up(self.clone, "--retention", "1ms"), r"^deleted \d+ old backups")
-
-
-class Recovery(secrets_test.Case):
-    def test_backups_of_a_forgotten_stream_do_not_expire(self):
-        self.check_forgotten_stream()
-
-    def test_objects_of_an_interrupted_backup_do_not_expire(self):
-        self.check_forgotten_stream(interrupted=True)
-
-    def check_forgotten_stream(self, interrupted=False):
-        store = self.directory / "store"
-        store.mkdir()
-        survivor, *lost = self.start_three("--backup-url", store)
-        wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
-        survivor.stop()
-        early = self.directory / "early"
-        shutil.copytree(survivor.data, early)
-        self.assertTrue(survivor.start())
-        survivor.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
-        survivor.logctl("append", "app", stdin="only here\n")
-        survivor.logctl("backups", "create", store)
-        wait_for(lambda: survivor.run("verify", "--cluster").returncode == 0)
-        for node in (*lost, survivor):
-            node.stop()
-        if interrupted:
-            for path in store.glob("*/backups/2*"):
-                path.unlink()
-        objects = {path for path in store.glob("*/data/*") if not path.suffix}
-        for path in objects:
-            os.utime(path, (1, 1))
-        # The survivor lags only in group 0, so it has every publication.
-        for part in ("state", "groups/0", "snapshots/0"):
-            shutil.rmtree(survivor.data / part)
-            (early / part).rename(survivor.data / part)
-        recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", survivor.data]
-        report = self.directory / "report"
-        report.write_bytes(subprocess.check_output(recover))
-        subprocess.check_output([*recover, "--survivors", report])
-        self.assertTrue(survivor.start(), survivor.log())
-        self.assertNotIn("app", survivor.logctl("streams", "ls"))
-
-        backups = set(store.glob("*/backups/2*"))
-        expire = "backups", "create", store, "--retention", "1ms"
-        wait_for(lambda: REFUSAL in survivor.run(*expire).stderr, survivor.log)
-        self.assertEqual(backups, set(store.glob("*/backups/2*")))
-        self.assertLessEqual(objects, set(store.glob("*/data/*")))
-        survivor.logctl("backups", "create", store, "--claim", "--yes")
-        self.assertRegex(survivor.run(*expire).stderr, r"deleted \d+ old backup")
-
-
-class Drill(secrets_test.Case):
-    def test_restored_cluster_serves_at_once_and_copies_the_tier_later(self):
-        old, new = self.directory / "old", self.directory / "new"
-        old.mkdir()
-        new.mkdir()
-        original = self.start("original", "--backup-url", old, "--backup-interval", "1s")
-        original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+        original.start()
         original.logctl("append", "app", stdin="only here\n")
-        wait_for(lambda: '"offloaded_records":1' in original.logctl("streams", "describe", "app", "-o", "json"))
-        original.logctl("backups", "create", old)
-        original.stop()
-        subprocess.run([secrets_test.PROGRAMS / "logd", "restore", "old", "--data", "drill", "--backup-url", new],
-                       cwd=self.directory, check=True, capture_output=True)
-        self.assertEqual(list(new.glob("*/data/*")), [])
-        delete = "backups", "delete", old, next(old.glob("*/data")).parent.name, "--including-tier", "--now", "--yes"
-        self.assertIn("holds them until", original.run(*delete).stderr)
-
-        # A corrupt sidecar keeps the copy from ending, but affects no reader.
-        sidecars = [path for path in old.glob("*/data/*") if path.read_bytes().startswith(b"LGNS")]
-        contents = {path: path.read_bytes() for path in sidecars}
-        for path, content in contents.items():
-            times = path.stat()
-            path.write_bytes(content[::-1])
-            os.utime(path, ns=(times.st_atime_ns, times.st_mtime_ns))
-        drill = self.start("drill", "--backup-url", new)
-        self.assertEqual(drill.logctl("read", "app", "-o", "raw"), "only here\n")
-        wait_for(lambda: "cannot copy the restored tier" in drill.log(), drill.log)
-        self.assertIn("tier_inherited", drill.run("status", "-o", "json").stdout)
-        drill.stop()
-        for path, content in contents.items():
-            path.write_bytes(content)
-        self.assertTrue(drill.start())
-        wait_for(lambda: "the tier is copied" in drill.log(), drill.log)
-        self.assertNotIn("tier_inherited", drill.run("status", "-o", "json").stdout)
-        drill.logctl(*delete)
-        drill.stop()
-        self.assertTrue(drill.start())
-        self.assertEqual(drill.logctl("read", "app", "-o", "raw"), "only here\n")
-        drill.logctl("backups", "verify", new)
+        wait_until(is_offloaded)
+        # Expiry spares new objects in any case.
+        for path in store.glob("*/data/*"):
+            os.utime(path, (1, 1))
+        assert_refused(clone, store)
+        assert original.logctl("read", "app", "-o", "raw") == "only here\n"
+        assert clone.run_logctl("backups", "create", store, "--claim").returncode != 0
+        back_up(clone, store, "--claim", "--yes")
+        assert_refused(original, store)
+        assert re.search(r"^deleted \d+ old backups", back_up(clone, store, "--retention", "1ms"))
 
 
-class DifferingRetention(secrets_test.Case):
-    def setUp(self):
-        super().setUp()
-        self.store = self.directory / "store"
-        self.store.mkdir()
-        self.nodes = self.start_three("--backup-url", self.store, "--backup-interval", "1s", "--backup-retention", "1s")
-        self.nodes[0].logctl("streams", "create", "app")
-        self.set_third("365d")
+def check_forgotten_stream(cluster, store, interrupted=False):
+    survivor, *lost = cluster.start(3, "--groups", "1", "--backup-url", store)
+    wait_until(lambda: survivor.run_logctl("verify", "--cluster").returncode == 0)
+    survivor.stop()
+    early = cluster.directory / "early"
+    shutil.copytree(survivor.data, early)
+    survivor.start()
+    survivor.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+    survivor.logctl("append", "app", stdin="only here\n")
+    survivor.logctl("backups", "create", store)
+    wait_until(lambda: survivor.run_logctl("verify", "--cluster").returncode == 0)
+    for node in (*lost, survivor):
+        node.stop()
+    if interrupted:
+        for path in store.glob("*/backups/2*"):
+            path.unlink()
+    objects = {path for path in store.glob("*/data/*") if not path.suffix}
+    for path in objects:
+        os.utime(path, (1, 1))
+    # The survivor lags only in group 0, so it has every publication.
+    for part in ("state", "groups/0", "snapshots/0"):
+        shutil.rmtree(survivor.data / part)
+        (early / part).rename(survivor.data / part)
+    recover = survivor.program, "recover-group", "--data", survivor.data
+    report = cluster.directory / "report"
+    report.write_text(output_of(run(*recover)))
+    output_of(run(*recover, "--survivors", report))
+    survivor.start()
+    assert "app" not in survivor.logctl("streams", "ls")
+
+    backups = set(store.glob("*/backups/2*"))
+    expire = "backups", "create", store, "--retention", "1ms"
+    wait_until(lambda: REFUSAL in survivor.run_logctl(*expire).stderr)
+    assert backups == set(store.glob("*/backups/2*"))
+    assert objects <= set(store.glob("*/data/*"))
+    survivor.logctl("backups", "create", store, "--claim", "--yes")
+    assert re.search(r"deleted \d+ old backup", survivor.run_logctl(*expire).stderr)
+
+
+def test_backups_of_a_forgotten_stream_do_not_expire(cluster, store):
+    check_forgotten_stream(cluster, store)
+
+
+def test_objects_of_an_interrupted_backup_do_not_expire(cluster, store):
+    check_forgotten_stream(cluster, store, interrupted=True)
+
+
+def test_restored_cluster_serves_at_once_and_copies_the_tier_later(cluster):
+    old, new = cluster.directory / "old", cluster.directory / "new"
+    old.mkdir()
+    new.mkdir()
+    original = cluster.start_node("--groups", "1", "--backup-url", old, "--backup-interval", "1s")
+    original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
+    original.logctl("append", "app", stdin="only here\n")
+    wait_until(lambda: '"offloaded_records":1' in original.logctl(
+        "streams", "describe", "app", "-o", "json"))
+    original.logctl("backups", "create", old)
+    original.stop()
+    drill = cluster.add_node("--groups", "1", "--backup-url", new, name="drill", join=False)
+    output_of(cluster.run(drill.program, "restore", "old", "--data", "drill/data", "--backup-url",
+                          new))
+    assert list(new.glob("*/data/*")) == []
+    delete = "backups", "delete", old, next(
+        old.glob("*/data")).parent.name, "--including-tier", "--now", "--yes"
+    assert "holds them until" in original.run_logctl(*delete).stderr
+
+    # A corrupt sidecar keeps the copy from ending, but affects no reader.
+    sidecars = [path for path in old.glob("*/data/*") if path.read_bytes().startswith(b"LGNS")]
+    contents = {path: path.read_bytes() for path in sidecars}
+    for path, content in contents.items():
+        times = path.stat()
+        path.write_bytes(content[::-1])
+        os.utime(path, ns=(times.st_atime_ns, times.st_mtime_ns))
+    drill.start()
+    assert drill.logctl("read", "app", "-o", "raw") == "only here\n"
+    drill.wait_for_log("cannot copy the restored tier")
+    assert "tier_inherited" in drill.run_logctl("status", "-o", "json").stdout
+    drill.stop()
+    for path, content in contents.items():
+        path.write_bytes(content)
+    drill.start()
+    drill.wait_for_log("the tier is copied")
+    assert "tier_inherited" not in drill.run_logctl("status", "-o", "json").stdout
+    drill.logctl(*delete)
+    drill.stop()
+    drill.start()
+    assert drill.logctl("read", "app", "-o", "raw") == "only here\n"
+    drill.logctl("backups", "verify", new)
+
+
+def backups_in(store):
+    return {path for path in store.glob("*/backups/2*") if not path.suffix}
+
+
+def restart_with(node, retention):
+    node.stop()
+    node.flags[node.flags.index("--backup-retention") + 1] = retention
+    node.start()
+
+
+class TestDifferingRetention:
+    @pytest.fixture
+    def kept(self, cluster, store):
+        """The backups that only the retention of the stopped third node keeps."""
+        nodes = cluster.start(3, "--groups", "1", "--backup-url", store, "--backup-interval", "1s",
+                              "--backup-retention", "1s")
+        nodes[0].logctl("streams", "create", "app")
+        restart_with(nodes[2], "365d")
         year_us = str(365 * 86400 * 10**6)
-        wait_for(lambda: any(path.read_text() == year_us for path in self.store.glob("*/retention/3")))
+        wait_until(lambda: any(path.read_text() == year_us for path in store.glob("*/retention/3")))
         # Only a leader with a shorter retention warns, and the third node may have won an election.
-        self.nodes[2].stop()
-        wait_for(lambda: any("last set to 365d" in node.log() for node in self.nodes))
-        self.kept = self.backups()
-        wait_for(lambda: len(self.backups() - self.kept) >= 3 or self.kept - self.backups())
-        self.assertLess(self.kept, self.backups())
+        nodes[2].stop()
+        wait_until(lambda: any("last set to 365d" in node.log() for node in nodes))
+        kept = backups_in(store)
+        wait_until(lambda: len(backups_in(store) - kept) >= 3 or kept - backups_in(store))
+        assert kept < backups_in(store)
+        return kept
 
-    def backups(self):
-        return {path for path in self.store.glob("*/backups/2*") if not path.suffix}
+    def test_longest_applies_until_its_node_shortens_it(self, cluster, store, kept):
+        restart_with(cluster.nodes[2], "1s")
+        wait_until(lambda: not kept & backups_in(store))
 
-    def set_third(self, retention):
-        third = self.nodes[2]
-        third.stop()
-        third.flags = (*third.flags[:-1], retention)
-        self.assertTrue(third.start(), third.log())
-
-    def test_longest_applies_until_its_node_shortens_it(self):
-        self.set_third("1s")
-        wait_for(lambda: not self.kept & self.backups())
-
-    def test_longest_applies_until_its_node_is_removed(self):
-        self.nodes[0].logctl("nodes", "rm", "3", "--yes")
-        wait_for(lambda: not self.kept & self.backups())
-
-
-if __name__ == "__main__":
-    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
-    unittest.main()
+    def test_longest_applies_until_its_node_is_removed(self, cluster, store, kept):
+        cluster.nodes[0].logctl("nodes", "rm", "3", "--yes")
+        wait_until(lambda: not kept & backups_in(store))

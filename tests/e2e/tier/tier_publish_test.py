@@ -1,183 +1,183 @@
-"""Three nodes publish backups as their tier, in a directory.
-
-Usage: tier_publish_test.py PROGRAMS [TEST...]
-"""
+"""Three nodes publish backups as their tier, in a directory."""
 
 import concurrent.futures
 import json
-import pathlib
 import re
 import shutil
-import subprocess
-import sys
-import unittest
 
-import secrets_test
-from secrets_test import decode, wait_for
+import pytest
+
+from tests.harness import output_of, run, wait_until
+from tests.harness.native import Native
+from tests.harness.protobuf import decode
 
 LINES = "".join(f"line {n}\n" for n in range(100))
 UNHEALTHY = 10
+STREAMS = "plain", "compacted", "grown", "moved", "tiered"
 
 
-class Publishing(secrets_test.Case):
-    def setUp(self):
-        super().setUp()
-        self.store = self.directory / "store"
-        self.store.mkdir()
-        self.nodes = self.start_three("--backup-url", self.store)
-        self.node = self.nodes[1]
-        self.node.logctl("streams", "create", "app", "--shards", "1")
-        self.node.logctl("append", "app", stdin=LINES)
+def offload(node, store):
+    def is_offloaded():
+        assert node.run_logctl("backups", "create", store).returncode in (0, UNHEALTHY)
+        shard = node.logctl_json("streams", "describe", "app")[0]["shards"][0]
+        return shard.get("tier", {}).get("offloaded_records") == shard["end_offset"]
+
+    node.logctl("streams", "set", "app", "--local-retention", "0s")
+    wait_until(is_offloaded)
+
+
+class TestPublishing:
+    @pytest.fixture
+    def node(self, cluster, store):
+        """The second of three nodes."""
+        nodes = cluster.start(3, "--groups", "1", "--backup-url", store)
+        nodes[1].logctl("streams", "create", "app", "--shards", "1")
+        nodes[1].logctl("append", "app", stdin=LINES)
         # After this one, the schedule stays out of the way.
-        wait_for(lambda: any(" stored in " in node.log() for node in self.nodes), self.node.log)
+        wait_until(lambda: any(" stored in " in node.log() for node in nodes))
+        return nodes[1]
 
-    def offload(self):
-        def is_offloaded():
-            self.assertIn(self.node.run("backups", "create", self.store).returncode, (0, UNHEALTHY))
-            shard = json.loads(self.node.logctl("streams", "describe", "app", "-o", "json"))["shards"][0]
-            return shard.get("tier", {}).get("offloaded_records") == shard["end_offset"]
-
-        self.node.logctl("streams", "set", "app", "--local-retention", "0s")
-        wait_for(is_offloaded, self.node.log)
-
-    def test_two_nodes_suffice_for_the_tier_and_for_an_independent_copy(self):
-        self.nodes[0].stop()
-        self.offload()
-        self.assertEqual(self.node.logctl("read", "app", "-o", "raw"), LINES)
-        copy = self.directory / "copy"
+    def test_two_nodes_suffice_for_the_tier_and_for_an_independent_copy(self, cluster, node, store):
+        cluster.nodes[0].stop()
+        offload(node, store)
+        assert node.logctl("read", "app", "-o", "raw") == LINES
+        copy = cluster.directory / "copy"
         copy.mkdir()
-        self.node.logctl("backups", "create", copy)
-        self.node.logctl("backups", "verify", copy)
+        node.logctl("backups", "create", copy)
+        node.logctl("backups", "verify", copy)
 
-    def test_survivor_of_a_lost_quorum_publishes_its_own_history(self):
-        first, _, survivor = self.nodes
-        self.offload()
+    def test_survivor_of_a_lost_quorum_publishes_its_own_history(self, cluster, node, store):
+        first, _, survivor = cluster.nodes
+        offload(node, store)
         # With two nodes, a commit shows that both have all earlier entries.
         first.stop()
-        self.offload()
-        self.node.logctl("streams", "create", "other")
-        self.assertTrue(first.start())
+        offload(node, store)
+        node.logctl("streams", "create", "other")
+        first.start()
         survivor.stop()
-        self.node.logctl("append", "app", stdin="lost\n")
-        self.offload()
+        node.logctl("append", "app", stdin="lost\n")
+        offload(node, store)
         first.stop()
-        self.node.stop()
-        recover = [secrets_test.PROGRAMS / "logd", "recover-group", "--data", survivor.data]
-        report = self.directory / "report"
-        report.write_bytes(subprocess.check_output(recover))
-        self.assertIn(b"including offloaded records", subprocess.check_output([*recover, "--survivors", report]))
-        self.node = survivor
-        self.assertTrue(survivor.start())
+        node.stop()
+        recover = survivor.program, "recover-group", "--data", survivor.data
+        report = cluster.directory / "report"
+        report.write_text(output_of(run(*recover)))
+        assert "including offloaded records" in output_of(run(*recover, "--survivors", report))
+        survivor.start()
         survivor.logctl("append", "app", stdin="kept\n")
-        self.assertIn("--claim", survivor.run("backups", "create", self.store).stderr)
-        self.assertIn(survivor.run("backups", "create", self.store, "--claim", "--yes").returncode, (0, UNHEALTHY))
-        self.offload()
-        self.assertEqual(survivor.logctl("read", "app", "-o", "raw"), LINES + "kept\n")
+        assert "--claim" in survivor.run_logctl("backups", "create", store).stderr
+        assert survivor.run_logctl("backups", "create", store, "--claim", "--yes").returncode in (
+            0, UNHEALTHY)
+        offload(survivor, store)
+        assert survivor.logctl("read", "app", "-o", "raw") == LINES + "kept\n"
 
-    def test_loss_needs_a_confirmation_and_is_audited(self):
-        self.node.add_user("ada", "--admin")
-        self.offload()
-        shutil.rmtree(next(self.store.glob("*/data")))
-        create = "backups", "create", self.store
-        self.assertIn("records of app", self.node.run(*create, "--accept-loss").stderr)
-        self.assertIn("has none of the cluster's offloaded records", self.node.run(*create).stderr)
-        self.node.logctl(*create, "--accept-loss", "--yes")
-        self.node.logctl("append", "app", stdin="later\n")
-        self.offload()
-        self.assertEqual(self.node.run("read", "app", "-o", "raw", "--skip-gaps").stdout, "later\n")
-        wait_for(lambda: "gave up 100 lost records" in self.node.logctl("audit", "-o", "json"))
-
-
-class LargeMetadata(secrets_test.Case):
-    def test_pages_belong_together_although_the_metadata_changes(self):
-        read_group, more, applied = 32, 2, 3
-        node = self.start()
-
-        def save(start):
-            searches = [{"name": f"s{n}", "streams": ["*"], "query": "x" * 3900} for n in range(start, start + 100)]
-            node.logctl("apply", "-f", "-", stdin=json.dumps({"searches": searches}))
-
-        with concurrent.futures.ThreadPoolExecutor(11) as pool:
-            list(pool.map(save, range(1000, 2100, 100)))
-        connection = node.native(node.add_user("ada", "--admin"))
-
-        def page(after):
-            """Returns the ReadGroupReply, and the key of the last search in the payload."""
-            response, state = connection.ask({read_group: {2: {1: after}}})
-            return decode(decode(response)[read_group]), re.findall(rb"\n\x07(..s\d{4})\x12", state)[-1]
-
-        first, key = page(b"")
-        self.assertTrue(first[more])
-        node.logctl("streams", "create", "meanwhile")
-        self.assertEqual(page(key)[0][applied], first[applied])
-        self.assertGreater(page(b"")[0][applied], first[applied])
+    def test_loss_needs_a_confirmation_and_is_audited(self, node, store):
+        node.add_user("ada", "--admin")
+        offload(node, store)
+        shutil.rmtree(next(store.glob("*/data")))
+        create = "backups", "create", store
+        assert "records of app" in node.run_logctl(*create, "--accept-loss").stderr
+        assert "has none of the cluster's offloaded records" in node.run_logctl(*create).stderr
+        node.logctl(*create, "--accept-loss", "--yes")
+        node.logctl("append", "app", stdin="later\n")
+        offload(node, store)
+        assert node.run_logctl("read", "app", "-o", "raw", "--skip-gaps").stdout == "later\n"
+        wait_until(lambda: "gave up 100 lost records" in node.logctl("audit", "-o", "json"))
 
 
-class UndoneDeletion(secrets_test.Case):
-    STREAMS = "plain", "compacted", "grown", "moved", "tiered"
+def test_pages_belong_together_although_the_metadata_changes(cluster):
+    read_group, more, applied = 32, 2, 3
+    node = cluster.start_node("--groups", "1")
 
-    def fill(self, node, store):
-        def first_shard(name):
-            return json.loads(node.logctl("streams", "describe", name, "-o", "json"))["shards"][0]
+    def save(start):
+        searches = [{"name": f"s{n}", "streams": ["*"], "query": "x" * 3900}
+                    for n in range(start, start + 100)]
+        node.logctl("apply", "-f", "-", stdin=json.dumps({"searches": searches}))
 
-        def is_offloaded():
-            node.run("backups", "create", store)
-            return all(first_shard(name).get("tier", {}).get("offloaded_records") for name in ("kept", "tiered"))
+    with concurrent.futures.ThreadPoolExecutor(11) as pool:
+        list(pool.map(save, range(1000, 2100, 100)))
+    connection = Native(node, node.add_admin())
 
-        flags = {"compacted": ["--compact"], "tiered": ["--local-retention=0s"], "kept": ["--local-retention=0s"]}
-        for name in "kept", *self.STREAMS:
-            node.logctl("streams", "create", name, "--shards", "1", *flags.get(name, []))
-        # The old records remain in the backup only beside those of a live stream.
-        group = first_shard("tiered")["group"]
-        if first_shard("kept")["group"] != group:
-            node.logctl("shards", "move", "kept/0", "--to", str(group))
-        # The first scheduled backup must not fall between the appends, which would put them in separate bundles.
-        wait_for(lambda: " stored in " in node.log(), node.log)
-        # A backup would rewrite their bundle if most of it were deleted.
-        node.logctl("append", "kept", stdin=LINES)
-        node.logctl("append", "tiered", stdin="old\n")
-        wait_for(is_offloaded, node.log)
-        node.logctl("streams", "set", "grown", "--shards", "2")
-        node.logctl("shards", "move", "moved/0", "--to", str(3 - first_shard("moved")["group"]))
-        for name in self.STREAMS:
-            node.logctl("append", name, "--key", "k", stdin=LINES)
+    def page(after):
+        """Returns the ReadGroupReply, and the key of the last search in the payload."""
+        response, state = connection.ask({read_group: {2: {1: after}}})
+        return decode(decode(response)[read_group]), re.findall(rb"\n\x07(..s\d{4})\x12", state)[-1]
 
-    def test_shards_stay_closed_and_backups_remain_usable(self):
-        store, earlier = self.directory / "store", self.directory / "earlier"
-        store.mkdir()
-        node = self.start("first", "--backup-url", store, "--groups", "2")
-        self.fill(node, store)
-        node.stop()
-        shutil.copytree(node.data, earlier)
-        self.assertTrue(node.start())
-        for name in self.STREAMS:
-            node.logctl("streams", "delete", name, "--now", "--yes")
-        node.stop()
-        # Only group 0 goes back in time.
-        for part in "groups/0", "snapshots/0", "state":
-            shutil.rmtree(node.data / part)
-            shutil.copytree(earlier / part, node.data / part)
-        self.assertTrue(node.start(), node.log())
-        wait_for(lambda: "delete it again" in node.log(), node.log)
-        for name in self.STREAMS:
-            wait_for(lambda name=name: "delete it again" in node.run("read", name, timeout="300ms").stderr, node.log)
-        node.logctl("append", "kept", stdin="later\n")
-        node.logctl("backups", "create", store)
-        node.stop()
-
-        subprocess.run([secrets_test.PROGRAMS / "logd", "restore", store, "--data", self.directory / "restored",
-                        "--token-file", node.token, "--old-cluster-is-gone"], check=True)
-        restored = self.start("restored", "--backup-url", store, "--groups", "2")
-        self.assertEqual(restored.logctl("read", "kept", "-o", "raw"), LINES + "later\n")
-        # The restored tier still lists the old records, which keeps the shard closed.
-        wait_for(lambda: "delete it again" in restored.run("read", "tiered", timeout="300ms").stderr, restored.log)
-        restored.logctl("backups", "create", store)
-        # These commands must not wait for the closed shard.
-        self.assertIn("delete it again", restored.run("streams", "describe", "tiered", timeout="5m").stdout)
-        self.assertRegex(restored.run("streams", "ls", timeout="5m").stdout, r"kept .* 101 ")
-        restored.logctl("streams", "delete", "tiered", "--now", "--yes", timeout="5m")
+    first, key = page(b"")
+    assert first[more]
+    node.logctl("streams", "create", "meanwhile")
+    assert page(key)[0][applied] == first[applied]
+    assert page(b"")[0][applied] > first[applied]
 
 
-if __name__ == "__main__":
-    secrets_test.PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
-    unittest.main()
+def fill(node, store):
+    def first_shard(name):
+        return node.logctl_json("streams", "describe", name)[0]["shards"][0]
+
+    def is_offloaded():
+        node.run_logctl("backups", "create", store)
+        return all(first_shard(name).get("tier", {}).get("offloaded_records")
+                   for name in ("kept", "tiered"))
+
+    flags = {"compacted": ["--compact"], "tiered": ["--local-retention=0s"],
+             "kept": ["--local-retention=0s"]}
+    for name in "kept", *STREAMS:
+        node.logctl("streams", "create", name, "--shards", "1", *flags.get(name, []))
+    # The old records remain in the backup only beside those of a live stream.
+    group = first_shard("tiered")["group"]
+    if first_shard("kept")["group"] != group:
+        node.logctl("shards", "move", "kept/0", "--to", str(group))
+    # The first scheduled backup must not fall between the appends, which would put them in separate
+    # bundles.
+    node.wait_for_log(" stored in ")
+    # A backup would rewrite their bundle if most of it were deleted.
+    node.logctl("append", "kept", stdin=LINES)
+    node.logctl("append", "tiered", stdin="old\n")
+    wait_until(is_offloaded)
+    node.logctl("streams", "set", "grown", "--shards", "2")
+    node.logctl("shards", "move", "moved/0", "--to", str(3 - first_shard("moved")["group"]))
+    for name in STREAMS:
+        node.logctl("append", name, "--key", "k", stdin=LINES)
+
+
+def wait_until_closed(node, stream):
+    read = "--timeout", "300ms", "read", stream
+    wait_until(lambda: "delete it again" in node.run_logctl(*read).stderr)
+
+
+def test_shards_stay_closed_and_backups_remain_usable(cluster, store):
+    earlier = cluster.directory / "earlier"
+    node = cluster.start_node("--backup-url", store, "--groups", "2")
+    fill(node, store)
+    node.stop()
+    shutil.copytree(node.data, earlier)
+    node.start()
+    for name in STREAMS:
+        node.logctl("streams", "delete", name, "--now", "--yes")
+    node.stop()
+    # Only group 0 goes back in time.
+    for part in "groups/0", "snapshots/0", "state":
+        shutil.rmtree(node.data / part)
+        shutil.copytree(earlier / part, node.data / part)
+    node.start()
+    node.wait_for_log("delete it again")
+    for name in STREAMS:
+        wait_until_closed(node, name)
+    node.logctl("append", "kept", stdin="later\n")
+    node.logctl("backups", "create", store)
+    node.stop()
+
+    restored = cluster.add_node(*node.flags, join=False)
+    output_of(run(node.program, "restore", store, "--data", restored.data, "--token-file",
+                  node.token, "--old-cluster-is-gone"))
+    restored.start()
+    assert restored.logctl("read", "kept", "-o", "raw") == LINES + "later\n"
+    # The restored tier still lists the old records, which keeps the shard closed.
+    wait_until_closed(restored, "tiered")
+    restored.logctl("backups", "create", store)
+    # These commands must not wait for the closed shard.
+    assert "delete it again" in \
+        restored.run_logctl("--timeout", "5m", "streams", "describe", "tiered").stdout
+    assert re.search(r"kept .* 101 ",
+                     restored.run_logctl("--timeout", "5m", "streams", "ls").stdout)
+    restored.logctl("--timeout", "5m", "streams", "delete", "tiered", "--now", "--yes")
