@@ -1,8 +1,6 @@
-#!/usr/bin/env -S python3 -B
-"""Long searches show progress on a terminal, and Ctrl-C stops them on the node. Control characters in
-their results do not reach the terminal.
+"""Long searches show progress on a terminal, and Ctrl-C stops them on the node.
 
-    tests/e2e/search/search_progress_test.py build/dev/bin
+Control characters in their results do not reach the terminal.
 """
 
 import json
@@ -14,7 +12,9 @@ import signal
 import subprocess
 import time
 
-from node_case import NodeCase, main
+import pytest
+
+from tests.harness import wait_until
 
 # Takes over 10 ms for each line of hexadecimal digits, and never matches one.
 SLOW = '~"[a-f].{999}[0-9].{999}[a-f].{999}[^0-9a-f]"'
@@ -22,18 +22,16 @@ ERASE = "\r\x1b[K"
 
 
 class Run:
-    """A logctl whose standard error is a terminal. So is its standard output, unless `stdout` is set."""
+    """A logctl whose standard error is a terminal, as is its output unless `stdout` is set."""
 
-    def __init__(self, case, *words, stdout=None):
+    def __init__(self, cluster, node, *words, stdout=None):
         self.terminal, other_end = pty.openpty()
         os.set_blocking(self.terminal, False)
         self.written = ""
-        self.process = case.enterContext(subprocess.Popen(
-            [case.programs / "logctl", "--token-file", case.directory / "data/token", "--endpoints",
-             case.node.endpoint, "--color", "never", *words], stdout=stdout or other_end, stderr=other_end))
+        self.process = cluster.spawn(*node.command("--color", "never", *words),
+                                     stdout=stdout or other_end, stderr=other_end)
         os.close(other_end)
-        case.addCleanup(os.close, self.terminal)
-        case.addCleanup(self.process.kill)
+        cluster.callback(os.close, self.terminal)
 
     def output(self):
         try:
@@ -47,101 +45,103 @@ class Run:
         return [line.rpartition(ERASE)[2] for line in self.output().split("\r\n")]
 
     def erased(self):
-        return [text for line in self.output().split("\r\n") for text in line.split(ERASE)[:-1] if text]
+        return [text for line in self.output().split("\r\n") for text in line.split(ERASE)[:-1]
+                if text]
 
 
-class SearchProgress(NodeCase):
-    # With an index, a node would search the whole stream in one step.
-    flags = ("--search-index=false", "--compress-segments=false")
+def searches(node):
+    return next(pool["used"] for pool in node.logctl_json("stat")[0]["pools"] if pool["name"]
+                == "searches")
 
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
+
+def wait_for(run, pattern):
+    wait_until(lambda: re.search(pattern, run.output()), f"logctl prints {pattern}")
+
+
+def interrupt(node, run):
+    run.process.send_signal(signal.SIGINT)
+    assert run.process.wait(10) == 130
+    exited = time.monotonic()
+    wait_until(lambda: searches(node) == 0, "the node stops searching")
+    assert time.monotonic() - exited < 5
+
+
+class TestSearchProgress:
+    @pytest.fixture(scope="class")
+    def node(self, class_cluster):
+        # With an index, a node would search the whole stream in one step.
+        node = class_cluster.start_node("--groups", "2", "--search-index=false",
+                                        "--compress-segments=false")
+        class_cluster.timeout = None
         for stream in "slow", "deleted":
             digits = random.Random(1)
             lines = [digits.randbytes(1000).hex() if i % 8 else "needle" for i in range(1000)]
-            cls.logctl("streams", "create", stream, "--shards", "1")
-            cls.logctl("append", stream, "--batch-size", "4KiB", stdin="\n".join(lines))
+            node.logctl("streams", "create", stream, "--shards", "1")
+            node.logctl("append", stream, "--batch-size", "4KiB", stdin="\n".join(lines))
+        return node
 
-    def searches(self):
-        return next(pool["used"] for pool in self.logctl_json("stat")[0]["pools"] if pool["name"] == "searches")
-
-    def wait_for(self, run, pattern):
-        self.wait_until(lambda: re.search(pattern, run.output()), f"logctl prints {pattern}")
-
-    def interrupt(self, run):
-        run.process.send_signal(signal.SIGINT)
-        self.assertEqual(run.process.wait(10), 130)
-        exited = time.monotonic()
-        self.wait_until(lambda: self.searches() == 0, "the node stops searching")
-        self.assertLess(time.monotonic() - exited, 5)
-
-    def test_interrupted_aggregation_prints_no_result(self):
+    def test_interrupted_aggregation_prints_no_result(self, cluster, node):
         for command, stages, message in (("count", "", "not all records were counted"),
                                          ("read", " | stats count()", "the search is incomplete")):
-            run = Run(self, command, "slow", "--query", f"needle OR {SLOW}{stages}")
-            self.wait_for(run, r"searching: [1-9]\d?%, [1-9]\d* match")
-            self.interrupt(run)
-            self.assertEqual(run.screen(), [f"interrupted: {message}", ""])
+            run = Run(cluster, node, command, "slow", "--query", f"needle OR {SLOW}{stages}")
+            wait_for(run, r"searching: [1-9]\d?%, [1-9]\d* match")
+            interrupt(node, run)
+            assert run.screen() == [f"interrupted: {message}", ""]
 
-    def test_search_for_newest_records_can_be_interrupted(self):
+    def test_search_for_newest_records_can_be_interrupted(self, cluster, node):
         for words in ["tail"], ["read", "-r"]:
-            run = Run(self, *words, "slow", "--query", SLOW)
-            self.wait_for(run, "searching: 0 matches")
-            self.interrupt(run)
-            self.assertRegex("\n".join(run.screen()), r"\A(logctl: )?interrupted.*\n\Z")
+            run = Run(cluster, node, *words, "slow", "--query", SLOW)
+            wait_for(run, "searching: 0 matches")
+            interrupt(node, run)
+            assert re.search(r"\A(logctl: )?interrupted.*\n\Z", "\n".join(run.screen()))
 
-    def test_progress_is_erased_before_records(self):
-        run = Run(self, "read", "slow", "-o", "cat", "--query", f"needle OR {SLOW}")
-        self.wait_for(run, r"(?s)searching.*needle.*searching")
-        self.interrupt(run)
-        self.assertEqual(set(run.screen()[:-2]), {"needle"})
-        self.assertEqual([text for text in run.erased() if not re.fullmatch(r"searching: .* s", text)], [])
+    def test_progress_is_erased_before_records(self, cluster, node):
+        run = Run(cluster, node, "read", "slow", "-o", "cat", "--query", f"needle OR {SLOW}")
+        wait_for(run, r"(?s)searching.*needle.*searching")
+        interrupt(node, run)
+        assert set(run.screen()[:-2]) == {"needle"}
+        assert [text for text in run.erased() if not re.fullmatch(r"searching: .* s", text)] == []
 
-    def test_progress_is_erased_at_end(self):
-        run = Run(self, "count", "delete*", "--query", SLOW, stdout=subprocess.DEVNULL)
-        self.wait_for(run, "searching")
-        self.logctl("streams", "delete", "deleted", "--yes")
-        self.assertEqual(run.process.wait(60), 0, run.screen())
-        self.assertEqual(run.screen(), [""])
+    def test_progress_is_erased_at_end(self, cluster, node):
+        run = Run(cluster, node, "count", "delete*", "--query", SLOW, stdout=subprocess.DEVNULL)
+        wait_for(run, "searching")
+        node.logctl("streams", "delete", "deleted", "--yes")
+        assert run.process.wait(60) == 0, run.screen()
+        assert run.screen() == [""]
 
-    def test_progress_is_hidden_if_unwanted_or_in_the_way(self):
+    def test_progress_is_hidden_if_unwanted_or_in_the_way(self, cluster, node):
         query = ("slow", "--query", f"needle OR {SLOW}")
-        runs = [Run(self, "-q", "read", *query, "-o", "cat"),
-                Run(self, "tail", "-f", "-n", "all", *query, "-o", "cat"),
-                Run(self, "read", *query, "--format", "%s")]
-        piped = Run(self, "read", *query, "-o", "cat", stdout=subprocess.PIPE)
+        runs = [Run(cluster, node, "-q", "read", *query, "-o", "cat"),
+                Run(cluster, node, "tail", "-f", "-n", "all", *query, "-o", "cat"),
+                Run(cluster, node, "read", *query, "--format", "%s")]
+        piped = Run(cluster, node, "read", *query, "-o", "cat", stdout=subprocess.PIPE)
         piped.process.stdout.readline()
         before = piped.output()
-        self.wait_for(Run(self, "count", *query), "searching: .*, 2 s")
+        wait_for(Run(cluster, node, "count", *query), "searching: .*, 2 s")
         for run in runs:
-            self.wait_for(run, "needle")
-        self.assertNotIn("searching", runs[0].output() + runs[1].output())
-        self.assertNotIn(ERASE, runs[2].output().partition("needle")[2])
-        self.assertEqual(piped.output(), before)
+            wait_for(run, "needle")
+        assert "searching" not in runs[0].output() + runs[1].output()
+        assert ERASE not in runs[2].output().partition("needle")[2]
+        assert piped.output() == before
 
-    def test_short_search_shows_no_progress(self):
-        run = Run(self, "count", "slow", "--query", "needle")
-        self.assertEqual(run.process.wait(60), 0, run.screen())
-        self.assertEqual(run.screen(), ["125", ""])
-        self.assertNotIn(", 0 s", run.output())
+    def test_short_search_shows_no_progress(self, cluster, node):
+        run = Run(cluster, node, "count", "slow", "--query", "needle")
+        assert run.process.wait(60) == 0, run.screen()
+        assert run.screen() == ["125", ""]
+        assert ", 0 s" not in run.output()
 
 
-class ControlCharacters(NodeCase):
-    def printed(self, *words):
-        run = Run(self, "-q", *words)
-        self.assertEqual(run.process.wait(60), 0)
+def test_json_is_escaped_and_keeps_its_value(cluster):
+    def printed(*words):
+        run = Run(cluster, node, "-q", *words)
+        assert run.process.wait(60) == 0
         return run.output()
 
-    def test_json_is_escaped_and_keeps_its_value(self):
-        value = "a\x9b2J\x7f\x1b]\x80\x9f\xa0\u20ac"
-        self.logctl("append", "app", "--create", "--json", stdin=json.dumps({"msg": value, "v": value}))
-        for words in ["count", "app", "--by", "v"], ["read", "app"], ["read", "app", "| top v"]:
-            text = self.printed(*words, "-o", "json")
-            self.assertNotRegex(text, "[\x1b\x7f-\x9f]")
-            self.assertEqual([json.loads(text)], self.logctl_json(*words))
-        self.assertIn(value, self.printed("read", "app", "-o", "raw"))
-
-
-if __name__ == "__main__":
-    main()
+    node = cluster.start_node("--groups", "2")
+    value = "a\x9b2J\x7f\x1b]\x80\x9f\xa0\u20ac"
+    node.logctl("append", "app", "--create", "--json", stdin=json.dumps({"msg": value, "v": value}))
+    for words in ["count", "app", "--by", "v"], ["read", "app"], ["read", "app", "| top v"]:
+        text = printed(*words, "-o", "json")
+        assert not re.search("[\x1b\x7f-\x9f]", text)
+        assert [json.loads(text)] == node.logctl_json(*words)
+    assert value in printed("read", "app", "-o", "raw")
