@@ -2,7 +2,8 @@
 foreach(test crashes divert server_logs)
   lignum_python_test(${test} TIMEOUT 180)
 endforeach()
-lignum_python_test(elasticsearch.% EACH Bulk Rsyslog SyslogNg PythonClient NodeClients JavaClient)
+lignum_python_test(elasticsearch.% EACH Bulk Rsyslog SyslogNg PythonClient NodeClients JavaClient
+  ENVIRONMENT PYTHONPATH=${PROJECT_SOURCE_DIR}/build/elasticsearch)
 lignum_python_test(ingest_rules.% EACH Inputs Users Retries Cluster ServiceNames SlowRules
   ParserSlots)
 lignum_python_test(rule_properties.Properties FILE rule_properties_test.py)
