@@ -50,8 +50,8 @@ class Run:
 
 
 def searches(node):
-    return next(pool["used"] for pool in node.logctl_json("stat")[0]["pools"] if pool["name"]
-                == "searches")
+    return next(pool["used"] for pool in node.logctl_json("stat")[0]["pools"]
+                if pool["name"] == "searches")
 
 
 def wait_for(run, pattern):

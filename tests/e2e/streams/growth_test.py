@@ -1,5 +1,7 @@
 """Tests adding shards to a stream that is in use, on a real node."""
 
+import contextlib
+import http.client
 import json
 import subprocess
 import threading
@@ -23,11 +25,16 @@ def shards_of(node, stream):
     return node.logctl_json("streams", "describe", stream)[0]["shards"]
 
 
-def collect(lines):
-    """Returns a list that receives the JSON objects among `lines`."""
-    records = []
-    arriving = (json.loads(line) for line in lines if line.strip())
-    threading.Thread(target=records.extend, args=[arriving], daemon=True).start()
+def collect(cluster, lines, end):
+    """Returns a list that receives the JSON objects among `lines`, which the call `end` cuts."""
+    def read():
+        with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
+            records.extend(json.loads(line) for line in lines if line.strip())
+
+    records, thread = [], threading.Thread(target=read)
+    thread.start()
+    cluster.callback(thread.join)
+    cluster.callback(end)
     return records
 
 
@@ -79,14 +86,14 @@ class TestGrowth:
     def test_running_tails_keep_the_order_of_each_key(self, cluster, node):
         node.logctl("streams", "create", "app", "--shards", "2")
         node.logctl("streams", "create", "app-idle", "--shards", "70")
-        http = cluster.enter_context(open_url(node.url
-                                              + "/v1/streams/app/records?follow=true&last=100"))
-        tails = {"HTTP": collect(http)}
+        url = node.url + "/v1/streams/app/records?follow=true&last=100"
+        reply = cluster.enter_context(open_url(url))
+        connection = reply.fp.raw._sock
+        tails = {"HTTP": collect(cluster, reply, lambda: connection.shutdown(2))}
         for name in ("app", "app*"):
             command = node.command("tail", "-f", "-n", "100000", "-o", "json", name)
             tail = cluster.spawn(*command, stdout=subprocess.PIPE)
-            tails[name] = collect(tail.stdout)
-        cluster.callback(http.fp.raw._sock.shutdown, 2)
+            tails[name] = collect(cluster, tail.stdout, tail.kill)
         writer = Writer(node, "app")
 
         def wait_for_shards_from(first):
@@ -205,8 +212,9 @@ class TestGrowth:
         node.logctl("streams", "create", "whole", "--shards", "2", "--retention-bytes", "8MiB")
         node.logctl("streams", "create", "each", "--shards", "2", "--config",
                     f"retention.bytes={4 << 20}")
-        assert [node.logctl_json("streams", "set", name, "--shards", "3")[0][
-            "retention_bytes"] >> 20 for name in ("whole", "each")] == [8, 12]
+        for name, mebibytes in ("whole", 8), ("each", 12):
+            grown = node.logctl_json("streams", "set", name, "--shards", "3")[0]
+            assert grown["retention_bytes"] >> 20 == mebibytes
 
 
 def test_backup_during_a_growth_restores_all_shards(cluster, node, backups):

@@ -46,8 +46,8 @@ class TestClone:
         back_up(clone, store)
         original.flags += ("--backup-interval", "3s")
         original.start()
-        wait_until(lambda: back_up(clone, store) is not None and REFUSAL
-                   in original.run_logctl("status").stdout)
+        wait_until(lambda: back_up(clone, store) is not None
+                   and REFUSAL in original.run_logctl("status").stdout)
 
     def test_clone_on_another_host_is_refused_while_the_original_is_silent(self, store, original,
                                                                            clone):
@@ -147,11 +147,11 @@ def test_restored_cluster_serves_at_once_and_copies_the_tier_later(cluster):
     original.logctl("backups", "create", old)
     original.stop()
     drill = cluster.add_node("--groups", "1", "--backup-url", new, name="drill", join=False)
-    output_of(cluster.run(drill.program, "restore", "old", "--data", "drill/data", "--backup-url",
-                          new))
+    output_of(cluster.run(drill.program, "restore", "old", "--data", "drill/data",
+                          "--backup-url", new))
     assert list(new.glob("*/data/*")) == []
-    delete = "backups", "delete", old, next(
-        old.glob("*/data")).parent.name, "--including-tier", "--now", "--yes"
+    source = next(old.glob("*/data")).parent.name
+    delete = "backups", "delete", old, source, "--including-tier", "--now", "--yes"
     assert "holds them until" in original.run_logctl(*delete).stderr
 
     # A corrupt sidecar keeps the copy from ending, but affects no reader.

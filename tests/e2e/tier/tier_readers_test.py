@@ -11,8 +11,8 @@ BATCHES = 20
 
 
 def offloaded(node):
-    return node.logctl_json("streams", "describe",
-                            "app")[0]["shards"][0]["tier"]["offloaded_records"]
+    shard = node.logctl_json("streams", "describe", "app")[0]["shards"][0]
+    return shard["tier"]["offloaded_records"]
 
 
 @pytest.fixture
