@@ -1,47 +1,46 @@
-#!/usr/bin/env -S python3 -B
-"""Tests each action of the web UI's console in Chromium, with and without the permission.
-
-    tests/server/http/console_test.py build/dev/bin
-"""
+"""Tests each action of the web UI's console in Chromium, with and without the permission."""
 
 import json
-import pathlib
-import sys
-import tempfile
 
-from http_case import programs, wait_until
-from node import Node
-from page import PageCase, main_with_browser
+import pytest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
+from tests.harness import wait_until
+from tests.harness.browser import CHROMIUM
+from tests.harness.kafka import array, connect
+from tests.harness.kafka_wire import one_partition, pack, text as string
+from tests.server.http.nodes import start_with_admin
+from tests.server.http.pages import api
 
-from tests.harness.kafka import Admin, array  # noqa: E402
-from tests.harness.kafka_wire import one_partition, pack, text as string  # noqa: E402
+pytestmark = pytest.mark.needs(CHROMIUM)
 
 ONLY_ADMINS = "Only administrators may do this"
 FIRST_CELLS = "#console tbody td:first-child"
 
 
-class Console(PageCase):
-    @classmethod
-    def flags(cls):
-        return ["--groups", "2", "--streams-shards", "1",
-                "--backup-url", cls.enterClassContext(tempfile.TemporaryDirectory())]
+def append(node, stream, lines):
+    body = "".join(f"line {n}\n" for n in range(lines))
+    assert node.call(f"/v1/streams/{stream}/records", body, key=node.cluster.admin.key).status == \
+        200
 
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.reader = cls.add_user("reader", "--read", "shop*")
+
+class TestConsole:
+    @pytest.fixture(scope="class")
+    def node(self, class_cluster):
+        backups = class_cluster.directory / "backups"
+        backups.mkdir()
+        node = start_with_admin(class_cluster, "--groups", "2", "--streams-shards", "1",
+                                "--backup-url", backups)
         # A cluster without streams has no backups.
-        cls.logctl("streams", "create", "first")
+        node.logctl("streams", "create", "first")
+        return node
 
-    def append(self, stream, lines):
-        body = "".join(f"line {n}\n" for n in range(lines))
-        self.assertEqual(self.call(f"/v1/streams/{stream}/records", body, key=self.admin).status, 200)
+    @pytest.fixture(scope="class", autouse=True)
+    def reader(self, node):
+        return node.add_user("reader", "--read", "shop*").key
 
-    def test_login_keeps_the_view_and_ends_with_the_key(self):
-        page, key = self.page, self.add_user("visitor", "--read", "x")
-        self.show("#/users", "")
+    def test_login_keeps_the_view_and_ends_with_the_key(self, node, page):
+        key = node.add_user("visitor", "--read", "x").key
+        page.show("#/users", "")
         for given, error in ("lgn_wrong", "Authentication failed"), (key, None):
             for name, text in ("name", "visitor"), ("key", given):
                 page.click(f"#login-{name}")
@@ -51,30 +50,29 @@ class Console(PageCase):
             if error:
                 page.expect_text(error)
         page.expect_texts(FIRST_CELLS, ["visitor (you)"])
-        self.logctl("users", "rm", "visitor", "--yes")
+        node.logctl("users", "rm", "visitor", "--yes")
         page.expect_texts("#login-error", ["Your login has expired or was revoked"])
         page.expect_texts(FIRST_CELLS, [])
-        self.show("#/users")
+        page.show("#/users")
         page.click("#account")
         page.click("#logout")
         page.expect("[document.getElementById('login').open, sessionStorage.length]", [True, 0])
 
-    def test_stream_becomes_tiered(self):
-        self.logctl("streams", "create", "cold")
-        self.addCleanup(self.logctl, "streams", "delete", "cold", "--yes")
-        self.show("#/streams/cold")
-        self.page.act("edit")
-        self.page.submit(local_retention="36h")
-        self.page.expect_text("Keeps on the disks for 36h")
-        self.page.expect_text("only in the backup location")
+    def test_stream_becomes_tiered(self, node, page, cleanup):
+        node.logctl("streams", "create", "cold")
+        cleanup.callback(node.logctl, "streams", "delete", "cold", "--yes")
+        page.show("#/streams/cold")
+        page.act("edit")
+        page.submit(local_retention="36h")
+        page.expect_text("Keeps on the disks for 36h")
+        page.expect_text("only in the backup location")
         # A live search of any other stream goes back to its first record.
-        self.append("cold", 1)
-        self.show("#streams=cold&q=line")
-        self.page.expect_texts("#above", ["Widen the time range to search older records"])
+        append(node, "cold", 1)
+        page.show("#streams=cold&q=line")
+        page.expect_texts("#above", ["Widen the time range to search older records"])
 
-    def test_stream_is_created_changed_read_and_deleted(self):
-        page = self.page
-        self.show("#/streams", self.add_user("manager", "--manage", "new-*", "--read", "new-*"))
+    def test_stream_is_created_changed_read_and_deleted(self, node, page):
+        page.show("#/streams", node.add_user("manager", "--manage", "new-*", "--read", "new-*").key)
         page.act("create-stream")
         page.submit(name="other", shard_count="1")
         page.expect_text("may not manage")
@@ -82,10 +80,10 @@ class Console(PageCase):
         page.expect_text("Keeps records for 36h")
         page.act("edit")
         # Another user changes a setting while the form is open.
-        self.api("/v1/streams/new-1", {"retention": "2d"}, "PATCH")
+        api(node, "/v1/streams/new-1", {"retention": "2d"}, "PATCH")
         page.submit(retention_bytes="5GiB")
         page.expect_text("Keeps records for 2d Size limit 5.0 GiB")
-        self.append("new-1", 20)
+        append(node, "new-1", 20)
         page.act("go-to-offset")
         page.submit(offset="7")
         page.expect_texts("#detail-message", ["line 7"])
@@ -93,11 +91,11 @@ class Console(PageCase):
         page.act("edit")
         page.submit(shard_count="3")
         page.expect("document.querySelectorAll('dialog[open]').length", 0)
-        self.assertEqual(len(self.api("/v1/streams/new-1")["shards"]), 3)
+        assert len(api(node, "/v1/streams/new-1")["shards"]) == 3
         page.act("delete")
         page.submit(name="new-2")
         page.expect_text("The name does not match")
-        self.assertEqual(len(self.records("new-1")), 20)
+        assert len(node.records("new-1")) == 20
         page.submit(name="new-1")
         page.expect_text("There are no streams that you may see")
         page.expect_text("Deleted streams")
@@ -109,34 +107,37 @@ class Console(PageCase):
         page.expect_text("a lower limit deletes the oldest records beyond 1 B (about 20 of 20)")
         page.act("undo")
         page.expect("document.querySelectorAll('[data-action=undo]').length", 0)
-        self.assertEqual(len(self.records("new-1")), 20)
+        assert len(node.records("new-1")) == 20
 
-    def test_reader_can_change_nothing(self):
-        self.append("shop", 1)
-        self.append("secret", 1)
-        self.logctl("consumers", "seek", "hidden", "shop", "--from", "start")
-        self.show("#/streams", self.reader)
-        self.page.expect("texts('tbody td:first-child').filter(name => !name.startsWith('shop-'))", ["shop"])
-        self.expect_refused("create-stream", "This needs the permission “manage”")
-        self.page.click("tr[data-key=shop] td:last-child")
+    def test_reader_can_change_nothing(self, node, page, reader):
+        append(node, "shop", 1)
+        append(node, "secret", 1)
+        node.logctl("consumers", "seek", "hidden", "shop", "--from", "start")
+        page.show("#/streams", reader)
+        page.expect("texts('tbody td:first-child').filter(name => !name.startsWith('shop-'))",
+                    ["shop"])
+        page.expect_refused("create-stream", "This needs the permission “manage”")
+        page.click("tr[data-key=shop] td:last-child")
         for action in "edit", "delete":
-            self.expect_refused(action, "This needs the permission “manage” on shop")
-        self.page.click("#views [data-view=users]")
-        self.expect_refused("add-user", ONLY_ADMINS)
-        self.page.click("tbody a")
+            page.expect_refused(action, "This needs the permission “manage” on shop")
+        page.click("#views [data-view=users]")
+        page.expect_refused("add-user", ONLY_ADMINS)
+        page.click("tbody a")
         for action in "edit", "remove", "add-key", "revoke":
-            self.expect_refused(action, ONLY_ADMINS)
-        for view, text in [("consumers", "No consumer groups"), ("consumers/hidden", "No permission"),
+            page.expect_refused(action, ONLY_ADMINS)
+        for view, text in [("consumers", "No consumer groups"),
+                           ("consumers/hidden", "No permission"),
                            ("streams/secret", "No permission"), ("users/ada", "No permission")]:
-            self.page.run(f"document.querySelector('#console').replaceChildren(); location.hash = '#/{view}'")
-            self.page.expect_texts(".empty h2", [text])
+            page.run(
+                f"document.querySelector('#console').replaceChildren(); location.hash = '#/{view}'")
+            page.expect_texts(".empty h2", [text])
 
-    def test_consumer_group_is_reset_and_deleted(self):
+    def test_consumer_group_is_reset_and_deleted(self, node, page):
         """Through a proxy, a path with this name would be that of the stream."""
-        page, name = self.page, "../streams/shop-orders"
-        self.append("shop-orders", 30)
-        self.logctl("consumers", "seek", name, "shop-orders", "-n", "10")
-        self.show("#/consumers", self.add_user("consumer", "--group", "*", "--read", "shop*"))
+        name = "../streams/shop-orders"
+        append(node, "shop-orders", 30)
+        node.logctl("consumers", "seek", name, "shop-orders", "-n", "10")
+        page.show("#/consumers", node.add_user("consumer", "--group", "*", "--read", "shop*").key)
         page.click(f"tr[data-key={json.dumps(name)}] a")
         page.expect_text("Lag 10 records")
         page.act("reset-offsets")
@@ -148,43 +149,41 @@ class Console(PageCase):
         page.act("delete")
         page.submit(name=name)
         page.expect("location.hash", "#/consumers")
-        self.assertNotIn(name, self.logctl("consumers", "ls").stdout)
-        self.assertEqual(len(self.records("shop-orders")), 30)
+        assert name not in node.logctl("consumers", "ls")
+        assert len(node.records("shop-orders")) == 30
 
-    def test_topic_is_marked_and_left_out_of_the_default_search(self):
-        page = self.page
-        (self.directory / "ca.pem").write_text(self.logctl("cluster", "certificate").stdout)
-        kafka = Admin(self.node.endpoint, "ada", self.admin, self.directory / "ca.pem")
-        self.addCleanup(kafka.file.close)
-        self.assertEqual(kafka.create("payments", {})[0], 0)
+    def test_topic_is_marked_and_left_out_of_the_default_search(self, node, admin, page, reader):
+        kafka = connect(node, node.cluster.admin)
+        assert kafka.create("payments", {})[0] == 0
         for stream in "payments", "first":
-            self.call(f"/v1/streams/{stream}/records?key=k7", f"paid in {stream}", key=self.admin)
+            node.call(f"/v1/streams/{stream}/records?key=k7", f"paid in {stream}", key=admin)
         for view in "#q=payments", "#q=payments+|+top+key":
-            self.show(view)
+            page.show(view)
             page.expect_text("Kafka topics were not searched")
-        self.show("#streams=pay*&q=paid", self.reader)
+        page.show("#streams=pay*&q=paid", reader)
         page.expect_text("No stream that you may read matches pay*.")
-        self.show("#streams=*&q=payments", self.add_user("neighbor", "--read", "first"))
+        page.show("#streams=*&q=payments", node.add_user("neighbor", "--read", "first").key)
         page.expect_text("Only the streams that you may read were searched.")
-        self.show("#q=paid")
+        page.show("#q=paid")
         page.expect_texts("#rows .msg", ["paid in first"])
         page.click("#all-streams")
         page.expect("texts('#rows .msg').length", 2)
         page.click("#streams [data-stream=payments] .tag")
         page.expect_texts("#list-box .cell", ["partition", "offset", "key", "0", "0", "k7"])
-        self.assertEqual(self.logctl("count", "*:logs", "key=k7").stdout, "1\n")
-        self.assertIn("a rule cannot use", self.logctl("alerts", "add", "a", "*:logs", "paid", "--above", "1",
-                                                       check=False).stderr)
-        self.logctl("consumers", "seek", "billing", "payments", "-n", "1")
-        self.show("#/streams/payments")
+        assert node.logctl("count", "*:logs", "key=k7") == "1\n"
+        assert "a rule cannot use" in \
+            node.run_logctl("alerts", "add", "a", "*:logs", "paid", "--above", "1").stderr
+        node.logctl("consumers", "seek", "billing", "payments", "-n", "1")
+        page.show("#/streams/payments")
         page.expect_texts("[data-key='Consumer groups'] td:first-child", ["billing"])
 
-    def test_search_of_all_streams_is_shared_with_the_team(self):
-        page, colleague = self.page, self.add_user("colleague", "--read", "shop*")
-        self.append("shop-shared", 1)
-        self.addCleanup(self.logctl, "streams", "delete", "shop-shared", "--yes")
-        self.show("#q=line", self.reader)
-        alert_streams = "new URLSearchParams(document.getElementById('alert-link').hash).get('streams')"
+    def test_search_of_all_streams_is_shared_with_the_team(self, node, page, reader, cleanup):
+        colleague = node.add_user("colleague", "--read", "shop*").key
+        append(node, "shop-shared", 1)
+        cleanup.callback(node.logctl, "streams", "delete", "shop-shared", "--yes")
+        page.show("#q=line", reader)
+        alert_streams = ("new URLSearchParams(document.getElementById('alert-link').hash)"
+                         ".get('streams')")
         page.expect(alert_streams, "shop*")
         for selector in "#queries-button", "#save-shared", "#save-name":
             page.click(selector)
@@ -193,56 +192,56 @@ class Console(PageCase):
         page.press("Enter")
         page.expect_texts("#saved .tag, #save-audience", ["shared"])
         page.type("lines")
-        page.expect_texts("#save, #save-audience", ["Replace", "reader/lines will no longer be shared."])
-        self.show("", colleague)
+        page.expect_texts("#save, #save-audience",
+                          ["Replace", "reader/lines will no longer be shared."])
+        page.show("", colleague)
         page.expect(alert_streams, "shop*")
         page.click("#queries-button")
         page.expect_texts("#saved code, #saved [data-action]", ["line"])
 
-    def test_room_for_records_counts_each_replica_once(self):
-        self.show("#/cluster")
-        self.page.expect_text("Room for records")
-        node = {"node": 1, "group_count": 8, "disk_free_bytes": 100}
-        limited = node | {"disk_limit": {"limit_bytes": 50, "used_bytes": 20}}
-        for nodes, room in (3 * [node], 100), (6 * [node | {"group_count": 4}], 200), ([node, limited], 30):
-            self.assertEqual(self.page.run(
-                f"import('./ui/views/cluster.js').then(view => view.roomForRecords({json.dumps(nodes)}, 8).room)"), room)
+    def test_room_for_records_counts_each_replica_once(self, page):
+        page.show("#/cluster")
+        page.expect_text("Room for records")
+        one = {"node": 1, "group_count": 8, "disk_free_bytes": 100}
+        limited = one | {"disk_limit": {"limit_bytes": 50, "used_bytes": 20}}
+        for nodes, room in (3 * [one], 100), (6 * [one | {"group_count": 4}],
+                                              200), ([one, limited], 30):
+            assert page.run("import('./ui/views/cluster.js')"
+                            f".then(view => view.roomForRecords({json.dumps(nodes)}, 8).room)") == \
+                room
 
-    def test_managed_stream_has_a_notice(self):
-        file = self.directory / "managed.yaml"
+    def test_managed_stream_has_a_notice(self, node, page):
+        file = node.cluster.directory / "managed.yaml"
         file.write_text("streams: [{name: managed}]")
-        self.logctl("apply", "-f", file, "--set", "shop", "--yes")
-        self.show("#/streams/managed")
-        self.page.expect_text("Managed by the set shop")
+        node.logctl("apply", "-f", file, "--set", "shop", "--yes")
+        page.show("#/streams/managed")
+        page.expect_text("Managed by the set shop")
 
-    def test_consumer_group_shows_its_members(self):
-        page = self.page
-        self.append("shop-members", 30)
-        self.logctl("consumers", "seek", "live", "shop-members", "-n", "10")
-        (self.directory / "ca.pem").write_text(self.logctl("cluster", "certificate").stdout)
-        kafka = Admin(self.node.endpoint, "ada", self.admin, self.directory / "ca.pem")
-        self.addCleanup(kafka.file.close)
+    def test_consumer_group_shows_its_members(self, node, page):
+        append(node, "shop-members", 30)
+        node.logctl("consumers", "seek", "live", "shop-members", "-n", "10")
+        kafka = connect(node, node.cluster.admin)
         # JoinGroup and SyncGroup, with a session of 5 minutes.
-        reply = kafka.ask(11, 0, string("live") + pack("i", 300000) + string("") + string("consumer")
-                          + array([string("range") + pack("i", 0)]))
+        reply = kafka.ask(11, 0, string("live") + pack("i", 300000) + string("")
+                          + string("consumer") + array([string("range") + pack("i", 0)]))
         error, generation = reply.take("hi")
-        _protocol, _leader, member = reply.text(), reply.text(), reply.text()
+        # The protocol and the leader come first.
+        *_, member = reply.text(), reply.text(), reply.text()
         assignment = pack("h", 0) + one_partition("shop-members", 0) + pack("i", -1)
         reply = kafka.ask(14, 0, string("live") + pack("i", generation) + string(member)
                           + array([string(member) + pack("i", len(assignment)) + assignment]))
-        self.assertEqual((error, *reply.take("h")), (0, 0))
-        self.show("#/consumers/live")
+        assert (error, *reply.take("h")) == (0, 0)
+        page.show("#/consumers/live")
         page.expect_texts(".heading .badge", ["stable"])
         page.expect_texts("[data-key=Members] td", ["raw", "127.0.0.1", "1", member])
         page.expect_texts("[data-key='shop-members/0'] td:last-child", ["raw"])
-        self.expect_refused("reset-offsets", "Stop the members of this consumer group first")
-        self.expect_fits_phone("#/consumers/live", "assigned by range")
+        page.expect_refused("reset-offsets", "Stop the members of this consumer group first")
+        page.expect_fits_phone("#/consumers/live", "assigned by range")
         kafka.ask(13, 0, string("live") + string(member))
         page.expect_texts(".heading .badge", ["no members"])
-        self.logctl("consumers", "delete", "live", "-y")
+        node.logctl("consumers", "delete", "live", "-y")
 
-    def test_user_is_added_changed_and_removed(self):
-        page = self.page
+    def test_user_is_added_changed_and_removed(self, node, page):
 
         def shown_key():
             page.expect("texts('.secret pre').length", 2)
@@ -251,79 +250,74 @@ class Console(PageCase):
             return key
 
         def status(key, body=None):
-            return self.call("/v1/streams/team-a/records", body, key=key).status
-        self.show("#/users")
+            return node.call("/v1/streams/team-a/records", body, key=key).status
+        page.show("#/users")
         page.act("add-user")
         page.submit(name="team", write="team-*, other")
         first = shown_key()
-        self.assertEqual((status(first, b"line"), status(first)), (200, 403))
+        assert (status(first, b"line"), status(first)) == (200, 403)
         page.act("edit")
         page.click("summary")
         page.submit(read="team-*", write_rate="2MiB/s")
         page.expect_text("Write quota 2.0 MiB/s per node")
-        self.assertEqual((status(first, b"line"), status(first)), (200, 200))
+        assert (status(first, b"line"), status(first)) == (200, 200)
         page.act("add-key")
         page.submit()
         second = shown_key()
         page.act("revoke", "tr[data-key='1']")
         page.submit()
         page.expect_texts(FIRST_CELLS, ["Key 2"])
-        self.assertEqual((status(first), status(second)), (401, 200))
+        assert (status(first), status(second)) == (401, 200)
         page.act("remove")
         page.submit(name="team")
         page.expect("location.hash", "#/users")
-        self.assertEqual(status(second), 401)
+        assert status(second) == 401
 
-    def test_search_stops_in_other_views_and_is_kept(self):
-        self.append("shop-live", 1)
-        self.show("#streams=shop-live&q=line")
-        self.page.expect_texts("#rows .msg", ["line 0"])
-        self.page.click("#health")
-        self.page.expect_text("Live tails 0 of")
-        self.page.click("#views [data-view=search]")
-        self.append("shop-live", 2)
-        self.page.expect_texts("#rows .msg", ["line 0", "line 0", "line 1"])
-        self.page.expect("location.hash", "#streams=shop-live&q=line")
+    def test_search_stops_in_other_views_and_is_kept(self, node, page):
+        append(node, "shop-live", 1)
+        page.show("#streams=shop-live&q=line")
+        page.expect_texts("#rows .msg", ["line 0"])
+        page.click("#health")
+        page.expect_text("Live tails 0 of")
+        page.click("#views [data-view=search]")
+        append(node, "shop-live", 2)
+        page.expect_texts("#rows .msg", ["line 0", "line 0", "line 1"])
+        page.expect("location.hash", "#streams=shop-live&q=line")
 
-    def test_view_of_backups_shows_the_last_success(self):
-        wait_until(lambda: self.api("/v1/cluster")["backup"]["exists"], "the first backup")
-        self.show("#/backups", self.reader)
-        self.page.expect("/^Last complete backup \\d+ \\w+ ago/.test(texts('.tile[data-tone=good]')[0])")
+    def test_view_of_backups_shows_the_last_success(self, node, page, reader):
+        wait_until(lambda: api(node, "/v1/cluster")["backup"]["exists"], "the first backup")
+        page.show("#/backups", reader)
+        page.expect("/^Last complete backup \\d+ \\w+ ago/.test(texts('.tile[data-tone=good]')[0])")
 
-    def test_views_and_dialogs_fit_a_phone(self):
-        self.append("shop-with-a-name-that-is-longer-than-a-phone-is-wide", 3)
-        self.logctl("consumers", "seek", "phone", "shop-with-a-name-that-is-longer-than-a-phone-is-wide", "-n", "1")
-        self.expect_fits_phone("#/cluster", "Raft groups")
-        for view, text, action in [("streams", "is-wide", "create-stream"), ("backups", "Restoring", None),
-                                   ("streams/shop-with-a-name-that-is-longer-than-a-phone-is-wide", "Shard 0", "delete"),
-                                   ("consumers", "is-wide", None), ("consumers/phone", "is-wide/0", "reset-offsets"),
-                                   ("users", "reader", "add-user"), ("users/reader", "Key 1", "edit")]:
-            self.page.run(f"document.querySelector('#console').replaceChildren(); location.hash = '#/{view}'")
-            self.page.expect_text(text)
+    def test_views_and_dialogs_fit_a_phone(self, node, page):
+        name = "shop-with-a-name-that-is-longer-than-a-phone-is-wide"
+        append(node, name, 3)
+        node.logctl("consumers", "seek", "phone", name, "-n", "1")
+        page.expect_fits_phone("#/cluster", "Raft groups")
+        for view, text, action in [
+                ("streams", "is-wide", "create-stream"), ("backups", "Restoring", None),
+                (f"streams/{name}", "Shard 0", "delete"),
+                ("consumers", "is-wide", None), ("consumers/phone", "is-wide/0", "reset-offsets"),
+                ("users", "reader", "add-user"), ("users/reader", "Key 1", "edit")]:
+            page.run(
+                f"document.querySelector('#console').replaceChildren(); location.hash = '#/{view}'")
+            page.expect_text(text)
             if action:
-                self.page.act(action)
-                self.page.expect("texts('dialog').length", 1)
-            self.assertEqual(self.page.clipped(), [], view)
+                page.act(action)
+                page.expect("texts('dialog').length", 1)
+            assert page.clipped() == [], view
 
 
-class GrowingCluster(PageCase):
-    has_users = False
+class TestGrowingCluster:
+    @pytest.fixture(scope="class")
+    def node(self, class_cluster):
+        return class_cluster.start_node("--groups", "1")
 
-    @classmethod
-    def flags(cls):
-        return ["--groups", "1"]
-
-    def join(self, name):
-        (self.directory / name).mkdir()
-        node = Node(programs(), self.directory / name, ["--join", self.node.endpoint, "--zone", name])
-        self.addCleanup(node.stop)
-        return node
-
-    def test_first_user_drains_a_node_and_sees_it_fail(self):
-        page = self.page
-        self.show("#/backups", "")
+    def test_first_user_drains_a_node_and_sees_it_fail(self, node, page):
+        page.show("#/backups", "")
         page.expect_text("No backups are scheduled")
-        nodes = [self.join(name) for name in "bcd"]
+        nodes = [node.cluster.start_node("--join", node.endpoint, "--zone", name, join=False)
+                 for name in "bcd"]
         page.click("#views [data-view=users]")
         page.act("add-user")
         page.submit(name="ada")
@@ -333,9 +327,9 @@ class GrowingCluster(PageCase):
         page.expect_texts("#account", ["A"])
 
         fourth = "[data-key='node 4']"
-        self.show("#/cluster", self.add_user("reader", "--read", "*"))
-        self.expect_refused("drain", ONLY_ADMINS, fourth)
-        self.show("#/cluster", key)
+        page.show("#/cluster", node.add_user("reader", "--read", "*").key)
+        page.expect_refused("drain", ONLY_ADMINS, fourth)
+        page.show("#/cluster", key)
         page.expect_text("in zone d")
         page.act("cordon", fourth)
         page.expect_texts(f"{fourth} .badge", ["cordoned"])
@@ -350,7 +344,3 @@ class GrowingCluster(PageCase):
         page.expect_texts(f"{fourth} .badge", ["unreachable"])
         page.expect_text("node_down")
         page.expect_text("3 of 4 up")
-
-
-if __name__ == "__main__":
-    main_with_browser()

@@ -1,21 +1,21 @@
-#!/usr/bin/env python3
 """Queries a Prometheus server with every expression of the Grafana dashboard.
 
 Fails if an expression has an error or returns nothing. Prometheus must have scraped a cluster that
 took appends for a minute and has a consumer group (docs/operating/metrics.md):
 
-    tests/server/http/dashboard_check.py http://localhost:9090
+    python3 -Bm tests.server.http.dashboard_check http://localhost:9090
 """
 
 import json
 import math
-import pathlib
 import sys
 import urllib.error
 import urllib.parse
 import urllib.request
 
-DASHBOARD = pathlib.Path(__file__).parents[3] / "server/deploy/helm/files/lignum.json"
+from tests.harness import ROOT
+
+DASHBOARD = ROOT / "server/deploy/helm/files/lignum.json"
 
 
 def ask(server, path, **parameters):

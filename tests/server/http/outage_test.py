@@ -1,26 +1,20 @@
-#!/usr/bin/env -S python3 -B
 """Runs the example of docs/clients.md that survives the loss of its node.
 
-The node is killed while the program writes, and started again after it has missed it. Every line has
-to be in the stream once, and an exception with all its fields. Needs the packages that the example installs.
-
-    tests/server/http/outage_test.py build/dev/bin [SECONDS]     # how long the node is down
+The node is killed while the program writes, and started again LIGNUM_OUTAGE_SECONDS after the
+program has missed it. Every line has to be in the stream once, and an exception with all its
+fields. Needs the packages that the example installs.
 """
 
-import collections
-import json
-import pathlib
+import os
 import re
-import signal
 import socket
-import subprocess
-import sys
-import tempfile
 import time
 
-from node import Node
+import pytest
 
-PAGE = pathlib.Path(__file__).parents[3] / "docs/clients.md"
+from tests.harness import DOCS, run, wait_until
+
+SECONDS = int(os.environ.get("LIGNUM_OUTAGE_SECONDS", 0))
 # Follows the example.
 WRITER = """
 import time
@@ -39,74 +33,31 @@ FIELDS = {"request_id": "7f3a91c2", "amount": "42", "order": "00000000-0000-0000
           "items": '["tea"]', "exception.type": "KeyError", "exception.message": "'id'"}
 
 
-def records_in(node):
-    return list(map(json.loads, node.request("/v1/streams/app/records").splitlines()))
-
-
 def lines_in(node):
-    """How often each line is in the stream."""
-    return collections.Counter(record["msg"] for record in records_in(node)
-                               if record["msg"].startswith("line "))
+    return [record["msg"] for record in node.records("app") if record["msg"].startswith("line ")]
 
 
-def lost_fields(node):
-    """Returns what is missing from the exception record."""
-    failed = [record["fields"] for record in records_in(node) if record["msg"] == "checkout failed"]
-    if len(failed) != 1:
-        return f"{len(failed)} exceptions"
-    lost = {name: failed[0].get(name) for name, value in FIELDS.items() if failed[0].get(name) != value}
-    return lost or "Traceback" not in failed[0].get("exception.stacktrace", "")
-
-
-def wait_for(what, ready):
-    deadline = time.monotonic() + 30
-    while not ready():
-        if time.monotonic() > deadline:
-            sys.exit(f"{what} did not happen")
-        time.sleep(0.05)
-
-
-def main():
-    if subprocess.run([sys.executable, "-c", "import opentelemetry.sdk.logs, requests"],
-                      capture_output=True, check=False).returncode != 0:
-        print("skipped: python3 does not have the packages of OpenTelemetry 1.46")
-        return 0
-    seconds = int(sys.argv[2]) if len(sys.argv) > 2 else 0
-    lines = 100 * (seconds + 5)
-    section = PAGE.read_text().split("\n## When a node is down\n")[1]
+def test_example_loses_and_repeats_nothing(cluster):
+    # The packages are usually installed for the python3 in PATH, not for the one that has pytest.
+    if run("python3", "-c", "import opentelemetry.sdk.logs, requests").returncode != 0:
+        pytest.skip("python3 does not have the packages of OpenTelemetry 1.46")
+    node = cluster.start_node()
+    lines = 100 * (SECONDS + 5)
+    section = (DOCS / "clients.md").read_text().split("\n## When a node is down\n")[1]
     example = re.search(r"^```python\n(.*?)^```$", section, flags=re.M | re.S)[1]
-    with tempfile.TemporaryDirectory() as root:
-        directory = pathlib.Path(root)
-        node = Node(sys.argv[1], directory)
-        text = example.replace("http://localhost:7402", node.address)
-        text += 'logging.getLogger().setLevel("INFO")\n' + WRITER.format(lines=lines)
-        (directory / "service.py").write_text(text)
-        with (directory / "output").open("w") as output:
-            service = subprocess.Popen([sys.executable, "service.py"], cwd=directory, stdout=output,
-                                       stderr=subprocess.STDOUT)
-        try:
-            wait_for("the first request", lambda: '"app"' in node.request("/v1/streams")
-                     and lines_in(node))
-            node.process.send_signal(signal.SIGKILL)
-            node.process.wait()
-            with socket.create_server(("127.0.0.1", node.port())) as door:
-                door.settimeout(30)
-                door.accept()[0].close()
-            time.sleep(seconds)
-            node.start(node.port())
-            service.wait(seconds + 60)
-            found = lines_in(node)
-            lost = lost_fields(node)
-        finally:
-            service.kill()
-            node.stop()
-        missing = lines - len(found)
-        twice = sum(count > 1 for count in found.values())
-        print(f"{lines} lines, {missing} missing, {twice} twice", (directory / "output").read_text())
-        if lost:
-            print("missing from the exception:", lost)
-        return 1 if missing or twice or lost else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    text = example.replace("http://localhost:7402", node.url)
+    text += 'logging.getLogger().setLevel("INFO")\n' + WRITER.format(lines=lines)
+    (cluster.directory / "service.py").write_text(text)
+    service = cluster.spawn("python3", "service.py", log="service.log")
+    wait_until(lambda: lines_in(node), "the first request")
+    node.kill()
+    with socket.create_server((node.host, node.http_port)) as door:
+        door.settimeout(30)
+        door.accept()[0].close()
+    time.sleep(SECONDS)  # This is the outage.
+    node.start()
+    service.wait(SECONDS + 60)
+    assert sorted(lines_in(node)) == sorted(f"line {number}" for number in range(lines))
+    fields, = [each["fields"] for each in node.records("app") if each["msg"] == "checkout failed"]
+    assert {name: fields.get(name) for name in FIELDS} == FIELDS
+    assert "Traceback" in fields["exception.stacktrace"]

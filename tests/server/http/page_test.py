@@ -1,28 +1,28 @@
-#!/usr/bin/env -S python3 -B
 """Tests the search of the web UI in a browser, with mouse, keyboard and touch input.
-
-    tests/server/http/page_test.py build/dev/bin [NAME_OF_A_CHECK ...]
 
 Needs Chromium; without it nothing is tested. With nginx, the page is served below the path /logs/.
 """
 
-import contextlib
 import csv
 import io
 import json
-import pathlib
 import random
-import sys
-import tempfile
 import time
 import urllib.parse
 
-from node import Node
-from page import CHROMIUM, NGINX, Finding, Page, proxy_below_path
+import pytest
+
+from tests.harness.browser import CHROMIUM
+from tests.harness.page import NGINX, proxy_below_path
+from tests.server.http.pages import SearchPage, field_selector as field
+
+pytestmark = pytest.mark.needs(CHROMIUM)
 
 ERROR = {"level": "error", "msg": "request failed", "time": "2026-12-01T10:00:00Z",
-         "request_id": "7f3a91c2", "exception.stacktrace": "Traceback\n" + 40 * "  in f\n" + "KeyError: 'id'"}
-DONE = {"level": "info", "msg": "request done", "time": "2026-12-01T10:00:01Z", "request_id": "0b1c22d9"}
+         "request_id": "7f3a91c2",
+         "exception.stacktrace": "Traceback\n" + 40 * "  in f\n" + "KeyError: 'id'"}
+DONE = {"level": "info",
+        "msg": "request done", "time": "2026-12-01T10:00:01Z", "request_id": "0b1c22d9"}
 PAST = "&since=2026-12-01T09:00:00Z&until=2026-12-01T11:00:00Z"
 
 # What the page is opened with, and patterns for the text that it shows or does not show.
@@ -45,11 +45,13 @@ VIEWS = [
 
 # More than the page loads at once, so the numbers must come from the server. The host "old" is only
 # in the last records, which are not loaded.
-WEB = [{"time": f"2026-12-01T10:{n // 60:02}:{n % 60:02}Z", "level": "error" if n % 10 == 0 else "info",
-        "msg": f"request {n}", "host": "old" if n >= 1140 else "web2" if n % 3 == 0 else "web1",
-        "status": 500 if n % 10 == 0 else 200, "zone": f"z{n % 12}", "method": ["GET", "PUT"][n % 2],
-        "app": "web", "trace": f"{n // 4 * 0x9e3779b97f4a7c15:032x}"} for n in range(1200)]
-ODD_VALUES = ["a*b", "axb", "A*B", "a*", "two words", 'say "hi"', "back\\slash\\", "\\*\"", "<img src=x>",
+WEB = [{
+    "time": f"2026-12-01T10:{n // 60:02}:{n % 60:02}Z", "level": "error" if n % 10 == 0 else "info",
+    "msg": f"request {n}", "host": "old" if n >= 1140 else "web2" if n % 3 == 0 else "web1",
+    "status": 500 if n % 10 == 0 else 200, "zone": f"z{n % 12}", "method": ["GET", "PUT"][n % 2],
+    "app": "web", "trace": f"{n // 4 * 0x9e3779b97f4a7c15:032x}"} for n in range(1200)]
+ODD_VALUES = ["a*b", "axb", "A*B",
+              "a*", "two words", 'say "hi"', "back\\slash\\", "\\*\"", "<img src=x>",
               "größe 日本", "", "OR", "1..5", "line\nbreak", "it's (so)", "=1+2", "http://a/b?c=d"]
 ODD = [{"time": "2026-12-01T10:00:00Z", "msg": "odd", "v": value, "my name:": value}
        for value in ODD_VALUES] + [{"time": "2026-12-01T10:00:00Z", "msg": "no field, but /?v=axb"}]
@@ -57,82 +59,52 @@ NESTED = ['{"msg":"paid","user":{"id":12345678901234567891},"tags":["a","b"]}',
           '{"msg":"left","user":{"id":7},"tags":["b"]}']
 
 
-class SearchPage(Page):
-    """The search of a node. The exports of its modules are global variables."""
-
-    def show(self, view):
-        super().show(view)
-        self.expect("document.getElementById('search').hidden", False)
-        self.expose_modules()
-
-    def click(self, selector):
-        """Waits first until nothing is being loaded that could move the element."""
-        self.expect("!!streams && !isStale && !isDrawing && ![reach.top, reach.bottom].includes('busy')")
-        self.expect_texts("[aria-busy=true]", [])
-        super().click(selector)
-
-    def expect_filter(self, query):
-        self.expect("[$('filter').value.trim(), state.query]", [query, query])
-
-    def expect_records(self, count):
-        self.expect("reach.bottom === 'end' && loadedRecords().length", count)
-
-    def open_field(self, name):
-        head = f"{field(name)} [aria-expanded]"
-        self.expect(f"!!document.querySelector({json.dumps(head)})")
-        if not self.run(f"isOpen({json.dumps(name)})"):
-            self.click(head)
-
-    def download(self, form):
-        self.click("#download-button")
-        self.click(f"#formats [value={form}]")
-        deadline = time.monotonic() + 60
-        while not (files := [file for file in self.downloads.glob(f"*.{form}") if file.stat().st_size]):
-            if time.monotonic() > deadline:
-                raise Finding(f"no {form} file is downloaded")
-            time.sleep(0.03)
-        text = files[0].read_bytes().decode("utf-8-sig")
-        files[0].unlink()
-        return text
-
-def field(name):
-    return f"#fields [data-field={json.dumps(name)}]"
-
-
 def values(name):
     return f"{field(name)} [data-action=only]"
 
 
-def expect_equal(found, wanted):
-    if found != wanted:
-        raise Finding(f"found {found!r}, not {wanted!r}")
-
-
 def append(node, stream, records):
-    node.request(f"/v1/streams/{stream}/records?key=one", json.dumps(records).encode(),
-                 {"Content-Type": "application/json"})
+    node.call(f"/v1/streams/{stream}/records?key=one", records).ok()
 
 
-def check_views(page):
-    shard = json.loads(page.node.request("/v1/streams/lines/records?limit=1"))["shard"]
+@pytest.fixture(scope="module")
+def browser(module_cluster):
+    node = module_cluster.start_node()
+    for stream, records in {"shop": [ERROR, DONE], "web": WEB, "odd": ODD}.items():
+        append(node, stream, records)
+    append(node, "nested", "\n".join(NESTED))
+    append(node, "lines", "".join(f"line {n}\n" for n in range(1, 2001)))
+    return SearchPage(node, proxy_below_path(node) if NGINX else None)
+
+
+@pytest.fixture
+def page(page):
+    yield page
+    page.run("localStorage.clear(); sessionStorage.removeItem('recent')")
+
+
+def test_views(page):
+    shard = page.node.call("/v1/streams/lines/records?limit=1").ok().json()["shard"]
     for _, view, shown, missing in VIEWS:
         page.show(view.replace("lines/0/", f"lines/{shard}/"))
         for part in shown + missing:
             page.expect(f"RegExp({json.dumps(part)}).test(texts('body')[0])", part in shown)
 
 
-def check_order_by_event_time(page):
+def test_order_by_event_time(page):
     """The backlog of an agent arrives late. A page of records ends within one second."""
     for host in "ba":
-        append(page.node, "backlog", [{"time": f"2026-12-01T10:00:{n // 70:02}Z", "msg": f"{n // 70} {host}{n:03}"}
-                                      for n in range(420)])
+        append(page.node, "backlog", [
+            {"time": f"2026-12-01T10:00:{n // 70:02}Z", "msg": f"{n // 70} {host}{n:03}"}
+            for n in range(420)])
     page.show(f"#streams=backlog{PAST}")
     page.expect("loadedRecords()[70]?.msg", "1 b070")
     page.click("#when")
     page.click("#order [value=event-time]")
     page.expect("loadedRecords()[70]?.msg", "0 a000")
     page.expect("location.hash.includes('order=event-time')")
-    wanted = [f"{second} {host}{n:03}" for second in range(6) for host in "ba" for n in range(70 * second, 70 * second + 70)]
+    wanted = [f"{second} {host}{n:03}" for second in range(6) for host in "ba"
+              for n in range(70 * second, 70 * second + 70)]
     page.expect("(readNewer(), reach.bottom)", "end")
     page.expect("loadedRecords().map(record => record.msg)", wanted)
     page.show("#streams=backlog")
@@ -141,7 +113,7 @@ def check_order_by_event_time(page):
     page.expect("[isLive(), isByEventTime()]", [False, True])
 
 
-def check_values(page):
+def test_values(page):
     page.show(f"#streams=web{PAST}")
     page.open_field("status")
     page.expect_texts(values("host"), ["web1 760 63%", "web2 380 32%", "old 60 5%"])
@@ -158,7 +130,7 @@ def check_values(page):
     page.expect_texts(values("host"), ["web1 20 67%", "web2 10 33%"])
 
 
-def check_click_narrows_any_filter(page):
+def test_click_narrows_any_filter(page):
     for query, wanted in [("host=web*", "host=web* AND host=web1"),
                           ("host=web1 OR status=500", "(host=web1 OR status=500) AND host=web1")]:
         page.show(f"#streams=web{PAST}")
@@ -170,7 +142,7 @@ def check_click_narrows_any_filter(page):
         page.expect_texts(values("host"), ["web1 760 100%"])
 
 
-def check_odd_values(page):
+def test_odd_values(page):
     """Each value is in one record. Its filter finds only this one, and its opposite all others."""
     page.show(f"#streams=odd{PAST}")
     for name in ("v", "my name:"):
@@ -179,18 +151,19 @@ def check_odd_values(page):
         page.click(f"{field(name)} p button")
         page.expect(f"texts({json.dumps(values(name))}).length", len(ODD))
         found = page.run(f"""Promise.all(
-          [...document.querySelectorAll({json.dumps(field(name) + ' .value button')})].map(async button => {{
+          [...document.querySelectorAll({json.dumps(field(name) + ' .value button')})]
+              .map(async button => {{
             const query = button.title.replace(/^Filter \\w+: /, '');
             const {{records}} = await (await get(pathOf('odd', 'counts', {{query}}))).json();
             return [query, records, button.dataset.action];
           }}))""")
-        expect_equal(len(found), 2 * len(ODD))
+        assert len(found) == 2 * len(ODD)
         for query, records, action in found:
-            expect_equal((query, records), (query, 1 if action == "only" else len(ODD) - 1))
+            assert (query, records) == (query, 1 if action == "only" else len(ODD) - 1)
     page.expect("document.querySelectorAll('#search img').length", 0)
 
 
-def check_json_messages(page):
+def test_json_messages(page):
     page.show("#streams=nested")
     page.expect_texts("#rows .msg", ["paid", "left"])
     page.open_field("tags")
@@ -201,10 +174,11 @@ def check_json_messages(page):
     page.expect_texts("#rows .msg", ["paid"])
 
 
-def check_ids_are_not_counted_unasked(page):
+def test_ids_are_not_counted_unasked(page):
     page.show(f"#streams=web{PAST}")
     page.open_field("trace")
-    page.expect_texts(f"{field('trace')} p:first-child", ["Counted in 500 loaded records only. Count all"])
+    page.expect_texts(f"{field('trace')} p:first-child",
+                      ["Counted in 500 loaded records only. Count all"])
     page.click("#filter")
     page.type("trace=")
     page.expect("texts('#suggestions li').length > 0")
@@ -214,11 +188,12 @@ def check_ids_are_not_counted_unasked(page):
     page.expect_texts(f"{field('trace')} p", ["1,180 with other values More"])
 
 
-def check_slow_counts(page):
+def test_slow_counts(page):
     page.show(f"#streams=web{PAST}")
     page.open_field("zone")
     page.expect("texts('#fields .share').length", 12)
-    page.run("spy.asked = []; spy.gate = new Promise(open => spy.open = open); go({query: 'status=500'})")
+    page.run("spy.asked = []; spy.gate = new Promise(open => spy.open = open); "
+             "go({query: 'status=500'})")
     page.expect_records(120)
     page.expect("[spy.asked.length, texts('#fields .count')]", [2, []])
     page.run("go({query: 'status=200'})")
@@ -228,7 +203,7 @@ def check_slow_counts(page):
     page.expect("spy.most", 2)
 
 
-def check_chart(page):
+def test_chart(page):
     page.show(f"#streams=web{PAST}")
     page.expect_texts("#legend button", ["errors 120", "info 1,080"])
     page.click(f"{field('zone')} [data-action=chart]")
@@ -242,16 +217,17 @@ def check_chart(page):
     page.expect_records(60)
 
 
-def check_words_of_all_scripts_are_highlighted(page):
+def test_words_of_all_scripts_are_highlighted(page):
     append(page.node, "scripts", [{"time": "2026-12-01T10:00:00Z",
                                    "msg": "İ订单８８４１２支付 Straße ΟΔΟΣ cafe\u0301 timeout time"}])
     page.show(f"#streams=scripts&q={urllib.parse.quote('88412 支付 strasse οδος café time')}{PAST}")
     page.expect("[...CSS.highlights.get('found') || []]"
-                ".map(range => range.startContainer.data.slice(range.startOffset, range.endOffset))",
+                ".map(range => range.startContainer.data"
+                ".slice(range.startOffset, range.endOffset))",
                 ["８８４１２", "支付", "Straße", "ΟΔΟΣ", "cafe\u0301", "time"])
 
 
-def check_logfmt_pairs_are_fields(page):
+def test_logfmt_pairs_are_fields(page):
     append(page.node, "pairs", [{"time": "2026-12-01T10:00:00Z", "msg": f'done path="{path}" /?a=1'}
                                 for path in ["/a b", "/a b", "/c"]])
     page.show(f"#streams=pairs{PAST}")
@@ -260,51 +236,60 @@ def check_logfmt_pairs_are_fields(page):
     page.expect_texts(values("path"), ["/a b 2 67%", "/c 1 33%"])
 
 
-def check_bars_are_local_days(page):
-    times = ["2026-10-24T21:59:00Z", "2026-10-24T22:00:00Z", "2026-10-25T22:59:00Z", "2026-10-25T23:00:00Z"]
+def test_bars_are_local_days(page):
+    times = ["2026-10-24T21:59:00Z", "2026-10-24T22:00:00Z", "2026-10-25T22:59:00Z",
+             "2026-10-25T23:00:00Z"]
     append(page.node, "days", [{"time": time, "msg": "tick"} for time in times])
-    bars = "[...chart.bars].map(([start, bar]) => [isoTime(start).slice(5, 16), sum([...bar.values()])])"
+    bars = ("[...chart.bars]"
+            ".map(([start, bar]) => [isoTime(start).slice(5, 16), sum([...bar.values()])])")
     page.call("Emulation.setTimezoneOverride", timezoneId="Europe/Berlin")
     try:
         page.show("#streams=days&since=2026-08-01T00:00:00Z&until=2026-11-01T00:00:00Z")
         page.expect(bars, [["10-23T22:00", 1], ["10-24T22:00", 2], ["10-25T23:00", 1]])
-        page.expect("[barEnd(Date.parse('2026-10-24T22:00Z'), day), barStart(Date.parse('2026-10-25T04:00Z'), 6 * hour)]"
+        page.expect("[barEnd(Date.parse('2026-10-24T22:00Z'), day), "
+                    "barStart(Date.parse('2026-10-25T04:00Z'), 6 * hour)]"
                     ".map(ms => isoTime(ms).slice(5, 16))", ["10-25T23:00", "10-24T22:00"])
     finally:
         page.call("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
     page.show("#streams=days&since=2026-08-02T00:00:00Z&until=2026-11-01T00:00:00Z")
     page.expect("chart.hasRange && !chart.isBusy")
-    page.run("Intl.DateTimeFormat = () => ({resolvedOptions: () => ({timeZone: 'Not/Installed'})}); readCounts()")
+    page.run(
+        "Intl.DateTimeFormat = () => ({resolvedOptions: () => ({timeZone: 'Not/Installed'})}); "
+        "readCounts()")
     page.expect(f"[isZoneUnknown, {bars}]", [True, [["10-24T18:30", 2], ["10-25T18:30", 2]]])
 
 
-def check_approximate_counts_say_so(page):
+def test_approximate_counts_say_so(page):
     page.show(f"#streams=web&by=host{PAST}")
     page.expect_texts("#legend button", ["web1 760", "web2 380", "old 60"])
     # tests/server/http/counts_test.py checks that the server answers like this.
-    page.run("""window.fetch = (real => async (path, options) => !path.includes('/counts') ? real(path, options) :
+    page.run("""window.fetch = (real => async (path, options) =>
+        !path.includes('/counts') ? real(path, options) :
         new Response(path.includes('step=') ? '{"complete":false,"error_max":3,"rows":[]}' :
             '{"value":"a","records":9}\\n{"others":true,"records":5,"error_max":3}'))(fetch);
         go({query: 'status=500'})""")
     note = "Approximate: each value may have up to 3 more records"
-    page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]", [note, True])
+    page.expect(f"[$('chart-note').textContent, texts('#fields p').includes('{note}')]",
+                [note, True])
 
 
-def check_an_incomplete_chart_shows_lower_bounds(page):
+def test_an_incomplete_chart_shows_lower_bounds(page):
     shown = "[texts('#legend button'), $('bars').ariaLabel, $('chart-note').textContent]"
     page.show(f"#streams=web&by=host{PAST}")
     page.expect(shown, [["web1 760", "web2 380", "old 60"], "Records over time: 1,200 records", ""])
-    # counts_test.py and search_limits_test.py check that the server answers like this at its limits.
+    # counts_test.py and search_limits_test.py check that the server answers so at its limits.
     page.run("""window.fetch = (real => async (path, options) => {
           const reply = await real(path, options);
-          return path.includes('step=') ? Response.json({...await reply.json(), complete: false}) : reply;
+          return path.includes('step=')
+              ? Response.json({...await reply.json(), complete: false}) : reply;
         })(fetch);
         readCounts()""")
-    page.expect(shown, [["web1 ≥ 760", "web2 ≥ 380", "old ≥ 60"], "Records over time: at least 1,200 records",
+    page.expect(shown, [["web1 ≥ 760", "web2 ≥ 380", "old ≥ 60"],
+                        "Records over time: at least 1,200 records",
                         "Not all records could be counted"])
 
 
-def check_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
+def test_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
     # With status 200, the read has failed after it began.
     for status in 200, 503:
         page.show(f"#streams=web{PAST}")
@@ -314,19 +299,21 @@ def check_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
         page.expect_texts("#nothing-text", ["The search has failed: no store"])
 
 
-def check_a_missing_stream_among_others_is_not_an_empty_result(page):
-    for view, place in (PAST, "#nothing-text"), ("", "#rows .note"), ("&tab=patterns", "#result-status"):
+def test_a_missing_stream_among_others_is_not_an_empty_result(page):
+    for view, place in (PAST,
+                        "#nothing-text"), ("", "#rows .note"), ("&tab=patterns", "#result-status"):
         page.show(f"#streams=web,gone{view}")
         page.expect(f"/gone/.test(texts('{place}')) || texts('{place}')")
 
 
-def check_a_gap_stays_in_view_and_is_reported_for_downloads(page):
+def test_a_gap_stays_in_view_and_is_reported_for_downloads(page):
     gap = json.dumps({"gap": {"stream": "shop", "shard": 0, "from": 2, "to": 9, "reason": "lost"}})
     text = "Offsets 2 to 8 of shop/0 cannot be read"
     page.show(f"#streams=shop{PAST}")
     page.run("""window.fetch = (real => async (path, options) => {
           const reply = await real(path, options);
-          return path.includes('/records?') && state.query ? new Response('%s\\n' + await reply.text()) : reply;
+          return path.includes('/records?') && state.query
+              ? new Response('%s\\n' + await reply.text()) : reply;
         })(fetch);
         go({query: 'request'})""" % gap)
     for extent in "first", "last":
@@ -338,8 +325,9 @@ def check_a_gap_stays_in_view_and_is_reported_for_downloads(page):
     page.expect_texts("#progress", [])
 
 
-def check_the_live_chart_counts_late_records(page):
-    late = {"level": "error", "msg": "late", "time": time.strftime("%FT%TZ", time.gmtime(time.time() - 120))}
+def test_the_live_chart_counts_late_records(page):
+    late = {"level": "error", "msg": "late",
+            "time": time.strftime("%FT%TZ", time.gmtime(time.time() - 120))}
     append(page.node, "backlog", [late])
     page.show("#streams=backlog")
     page.expect("$('bars').ariaLabel", "Records over time: about 1 record")
@@ -347,23 +335,26 @@ def check_the_live_chart_counts_late_records(page):
     page.expect("$('bars').ariaLabel", "Records over time: about 51 records")
 
 
-def check_too_many_fields_are_marked(page):
-    append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z", "msg": " ".join(f"f{n}=1" for n in range(301))}])
+def test_too_many_fields_are_marked(page):
+    append(page.node, "broad", [{"time": "2026-12-01T10:00:00Z",
+                                 "msg": " ".join(f"f{n}=1" for n in range(301))}])
     page.show(f"#streams=broad{PAST}")
     page.expect_texts("#fields > p", ["At most 300 fields are listed."])
     page.click("#rows .row")
-    page.expect_texts("#detail-body > p", ["Not shown: 2 more values. Use Copy JSON to get all values."])
+    page.expect_texts("#detail-body > p",
+                      ["Not shown: 2 more values. Use Copy JSON to get all values."])
 
 
-def check_live_chart(page):
+def test_live_chart(page):
     append(page.node, "moving", [{"msg": "first", "host": "a"}])
     page.show("#streams=moving&by=host")
     page.expect_texts("#legend button", ["a ≈ 1"])
-    append(page.node, "moving", [{"msg": "next", "host": "a"}, {"msg": "next", "host": "b"}, {"msg": "last"}])
+    append(page.node, "moving", [{"msg": "next", "host": "a"}, {"msg": "next", "host": "b"},
+                                 {"msg": "last"}])
     page.expect_texts("#legend button", ["a ≈ 2", "b ≈ 1", "no host ≈ 1"])
 
 
-def check_columns(page):
+def test_columns(page):
     page.show(f"#streams=web&q=%22request+10%22{PAST}")
     page.click(f"{field('status')} [data-action=columns]")
     page.click("#view-button")
@@ -379,7 +370,7 @@ def check_columns(page):
     page.expect("texts('#rows .fields')[0].match(/\\w+(?==)/g).sort()", ["method", "trace", "zone"])
 
 
-def check_completion(page):
+def test_completion(page):
     page.show(f"#streams=web{PAST}")
     page.expect("fields.has('host')")
     page.click("#filter")
@@ -414,7 +405,7 @@ def check_completion(page):
     page.expect_records(1)
 
 
-def check_time_zone(page):
+def test_time_zone(page):
     page.show(f"#streams=shop{PAST}")
     page.expect("texts('#rows .time')[0]?.slice(-12)", "15:30:00.000")
     page.click("#when")
@@ -425,22 +416,22 @@ def check_time_zone(page):
         page.show(f"#streams=shop{PAST}")
 
 
-def check_downloads(page):
+def test_downloads(page):
     page.show(f"#streams=odd{PAST}")
     page.expect_records(len(ODD))
     table = list(csv.DictReader(io.StringIO(page.download("csv"), newline="")))
-    expect_equal([row["v"] for row in table], [v.replace("=1", "'=1") for v in ODD_VALUES] + [""])
-    expect_equal(page.download("txt").splitlines()[4],
-                 '2026-12-01T15:30:00.000+05:30 odd odd v="two words" my name:="two words"')
+    assert [row["v"] for row in table] == [v.replace("=1", "'=1") for v in ODD_VALUES] + [""]
+    assert page.download("txt").splitlines()[4] == \
+        '2026-12-01T15:30:00.000+05:30 odd odd v="two words" my name:="two words"'
 
     page.show(f"#streams=web&q=host%3Dweb1{PAST}")
     page.expect("loadedRecords().length", 500)
-    stored = page.node.request("/v1/streams/web/records?query=host%3Dweb1").splitlines()
-    expect_equal(page.download("ndjson").splitlines(), stored[:500])
+    stored = page.node.call("/v1/streams/web/records?query=host%3Dweb1").ok().text.splitlines()
+    assert page.download("ndjson").splitlines() == stored[:500]
     page.click("#download-button")
     page.click("#extent [value=time]")
     page.press("Escape")
-    expect_equal(page.download("ndjson").splitlines(), stored)
+    assert page.download("ndjson").splitlines() == stored
 
 
 def download_with_message(page, form):
@@ -457,32 +448,34 @@ def show_for_download(page, view):
     page.press("Escape")
 
 
-def check_a_csv_download_of_more_than_300_fields_is_marked(page):
-    for fields, note in (300, ""), (301, " The file has the first 300 fields. Use NDJSON for all fields."):
-        append(page.node, f"fields{fields}",
-               [{"time": "2026-12-01T10:00:00Z", "msg": "wide"} | {f"f{n}": 1 for n in range(fields)}])
+def test_a_csv_download_of_more_than_300_fields_is_marked(page):
+    for fields, note in [(300, ""),
+                         (301, " The file has the first 300 fields. Use NDJSON for all fields.")]:
+        append(page.node, f"fields{fields}", [
+            {"time": "2026-12-01T10:00:00Z", "msg": "wide"} | {f"f{n}": 1 for n in range(fields)}])
         show_for_download(page, f"#streams=fields{fields}")
         lines, message = download_with_message(page, "csv")
-        expect_equal((lines[0].count(",f"), message), (300, "Downloaded 1 record." + note))
+        assert (lines[0].count(",f"), message) == (300, "Downloaded 1 record." + note)
     for form, last in ("txt", " f300=1"), ("ndjson", "f300"):
         lines, message = download_with_message(page, form)
-        expect_equal((last in lines[0], message), (True, "Downloaded 1 record."))
+        assert (last in lines[0], message) == (True, "Downloaded 1 record.")
 
 
-def check_a_download_of_more_than_100000_records_is_marked(page):
+def test_a_download_of_more_than_100000_records_is_marked(page):
     for _ in range(10):
-        page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n" * 10_000)
+        append(page.node, "bulk", b"2026-12-01T10:00:00Z m\n" * 10_000)
     show_for_download(page, "#streams=bulk")
     lines, message = download_with_message(page, "ndjson")
-    expect_equal((len(lines), message), (100_000, "Downloaded 100,000 records."))
+    assert (len(lines), message) == (100_000, "Downloaded 100,000 records.")
 
-    page.node.request("/v1/streams/bulk/records?key=one", b"2026-12-01T10:00:00Z m\n")
+    append(page.node, "bulk", b"2026-12-01T10:00:00Z m\n")
     # All formats share the code that reads the records, which takes most of the time.
     lines, message = download_with_message(page, "txt")
-    expect_equal((len(lines), message), (100_000, "The file has only the first 100,000 records. Narrow the time range."))
+    assert (len(lines), message) == \
+        (100_000, "The file has only the first 100,000 records. Narrow the time range.")
 
 
-def check_queries(page):
+def test_queries(page):
     page.show(f"#streams=web&q=host%3Dold&by=zone{PAST}")
     page.expect_records(60)
     page.click("#queries-button")
@@ -515,11 +508,11 @@ def check_queries(page):
     page.expect_texts("#recent li", [])
 
 
-def check_phone(page):
+def test_phone(page):
     page.resize(360, 740, is_phone=True)
     page.show(f"#streams=web{PAST}")
     page.expect_texts("#legend button", ["errors 120", "info 1,080"])
-    expect_equal(page.clipped(), [])
+    assert page.clipped() == []
     page.click("#side-button")
     page.expect_texts(values("status"), ["200 1,080 90%", "500 120 10%"])
     page.click(f"{field('status')} .value:nth-child(2) [data-action=only]")
@@ -530,15 +523,18 @@ def check_phone(page):
     page.type(" host=ol")
     page.click("#suggestions li")
     page.expect_records(6)
-    for button, menu in [("when", "times"), ("view-button", "view"), ("download-button", "download"),
+    for button, menu in [("when", "times"),
+                         ("view-button", "view"), ("download-button", "download"),
                          ("queries-button", "queries"), ("views-button", "views-menu")]:
         page.click(f"#{button}")
-        page.expect(f"(box => box.width > 0 && box.left >= 0 && box.right <= 360 && box.bottom <= 740)"
-                    f"($('{menu}').getBoundingClientRect())")
+        page.expect(
+            f"(box => box.width > 0 && box.left >= 0 && box.right <= 360 && box.bottom <= 740)"
+            f"($('{menu}').getBoundingClientRect())")
         page.press("Escape")
     page.click("#rows .row")
     page.expect("[innerWidth, $('detail').offsetWidth]", [360, 360])
-    page.expect("[...document.querySelectorAll('#detail dd span')].every(span => span.offsetWidth > 200)")
+    page.expect(
+        "[...document.querySelectorAll('#detail dd span')].every(span => span.offsetWidth > 200)")
     page.click("#detail-close")
     page.expect("$('detail').hidden")
     page.run("$('login').showModal()")
@@ -553,7 +549,7 @@ def with_query(streams, query):
     return f"#streams={streams}&q={urllib.parse.quote(query)}{PAST}"
 
 
-def check_result_table(page):
+def test_result_table(page):
     page.show(f"#streams=web{PAST}")
     page.expect_texts("#tabs button", ["Records", "Patterns"])
     page.click("#filter")
@@ -565,7 +561,7 @@ def check_result_table(page):
     page.expect_filter("status>=500 | top 2 host")
     page.expect_texts("#result-table tr", ["host count", "web1 76", "web2 38"])
     page.expect("texts('#result-status')[0].startsWith('2 rows from 120 records')")
-    expect_equal(page.download("csv"), "host,count\r\nweb1,76\r\nweb2,38\r\n")
+    assert page.download("csv") == "host,count\r\nweb1,76\r\nweb2,38\r\n"
     page.click("#result-table [data-action=not]")
     page.expect_filter('status>=500 "host"!=web1 | top 2 host')
     page.expect_texts(cells(1), ["web2", "old"])
@@ -574,12 +570,13 @@ def check_result_table(page):
     page.show(with_query("web", "| top 2 hots"))
     page.expect("""texts('#result-notes')[0].includes("did you mean 'host'?")""")
     page.show(with_query("web", "request | limit many"))
-    page.expect("""texts('#filter-error')[0]?.includes("character 17 ('many'): expected a number of rows")""")
+    page.expect("""texts('#filter-error')[0]
+        ?.includes("character 17 ('many'): expected a number of rows")""")
     page.show(with_query("odd", "| uniq v"))
     page.expect("texts('#result-table td').includes('<img src=x>')")
 
 
-def check_result_records(page):
+def test_result_records(page):
     page.show(with_query("web", '| extract "request <n>" | sort -n'))
     page.expect(f"texts('{cells(4)}').slice(0, 2)", ["1199", "1198"])
     page.expect_texts("#result-notes li", ["Truncated: only the first 1,000 rows were loaded"])
@@ -589,10 +586,11 @@ def check_result_records(page):
     page.expect_texts("#detail-message", ["request 1199"])
 
 
-def check_result_chart(page):
+def test_result_chart(page):
     page.show(with_query("web", "| stats count(), max(status) by 5m, host"))
     page.expect_texts("#plot .legend > span", ["web1", "web2", "old"])
-    page.expect("plot.series.map(({points}) => [...points.values()])", [[200, 200, 200, 160], [100, 100, 100, 80], [60]])
+    page.expect("plot.series.map(({points}) => [...points.values()])",
+                [[200, 200, 200, 160], [100, 100, 100, 80], [60]])
     page.expect(f"texts('{cells(1)}')[0]", "Dec 01 15:30:00")
     page.click("#measures :last-child")
     page.expect_texts("#plot .scale span", ["500", "250", "0"])
@@ -601,7 +599,7 @@ def check_result_chart(page):
     page.expect("[$('result-table').hidden, $('plot-box').hidden]", [False, True])
 
 
-def check_extracted_fields(page):
+def test_extracted_fields(page):
     """The list, the chart and the fields all show the records that pass the stages."""
     query = '| extract "request 11<n>" | where n>=90'
     page.show(with_query("web", query))
@@ -612,9 +610,10 @@ def check_extracted_fields(page):
     page.expect_records(1)
 
 
-def check_patterns(page):
-    append(page.node, "kinds", [{"time": "2026-12-01T10:00:00Z", "msg": message} for n in range(10)
-                                for message in 2 * [f"took {n} ms"] + [f'user "u{n}" (it\'s \\) left']])
+def test_patterns(page):
+    append(page.node, "kinds", [
+        {"time": "2026-12-01T10:00:00Z", "msg": message} for n in range(10)
+        for message in 2 * [f"took {n} ms"] + [f'user "u{n}" (it\'s \\) left']])
     took, left = "took <*> ms", 'user "<*>" (it\'s \\) left'
     page.show(f"#streams=kinds{PAST}")
     page.click("#tabs [value=patterns]")
@@ -636,7 +635,7 @@ def check_patterns(page):
     page.expect_texts(cells(5), [took, left])
 
 
-def check_live_result(page):
+def test_live_result(page):
     append(page.node, "refreshed", [{"msg": "one"}])
     page.show("#streams=refreshed&q=|+stats+count()")
     page.call("Input.dispatchMouseEvent", type="mouseMoved", x=0, y=0)
@@ -646,39 +645,44 @@ def check_live_result(page):
     page.expect_texts(cells(1), ["2"])
 
 
-def check_pipes_as_on_server(page):
+def test_pipes_as_on_server(page):
     """The page finds a stage exactly if the server does, which then accepts `summary`."""
     page.show(f"#streams=shop{PAST}")
-    for query in ("a|b", "get|set x", "a | set b=1", "~xml|json", "a || b", '"a | json"', "'a | json'", "sep = |", "error: | json", "a| json",
-                  "a|json|uniq b", "a|patterns", "a|TOP b", '"a"|json', "(a)|json", "a ||  json x", "it's | json"):
+    for query in ("a|b", "get|set x", "a | set b=1", "~xml|json", "a || b", '"a | json"',
+                  "'a | json'", "sep = |", "error: | json", "a| json", "a|json|uniq b",
+                  "a|patterns", "a|TOP b", '"a"|json', "(a)|json", "a ||  json x", "it's | json"):
         parameters = json.dumps({"query": query, "summary": "true"})
-        on_server = page.run(f"fetch(pathOf('shop', 'records', {parameters})).then(reply => reply.ok)")
+        on_server = page.run(
+            f"fetch(pathOf('shop', 'records', {parameters})).then(reply => reply.ok)")
         page.expect(f"stagesOf({json.dumps(query)}).length > 0", on_server)
 
 
-def check_chart_has_a_scale_and_draws_errors_in_red(page):
+def test_chart_has_a_scale_and_draws_errors_in_red(page):
     fills = "[...$('bars').children].map(path => path.style.fill)"
     page.show(f"#streams=web&by=status{PAST}")
     page.expect_texts("#chart-scale span, #chart-unit", ["records per 1 min", "60", "30", "0"])
     page.expect(fills, ["var(--series-0)", "var(--error-0)"])
-    strokes = "[...document.querySelectorAll('#plot .legend .swatch')].map(swatch => swatch.style.background)"
+    strokes = ("[...document.querySelectorAll('#plot .legend .swatch')]"
+               ".map(swatch => swatch.style.background)")
     page.show(with_query("web", "| stats count() by 5m, level"))
     page.expect(strokes, ["var(--series-0)", "var(--error-0)"])
     page.show(with_query("web", "level:error | stats count() by 5m"))
     page.expect(strokes, ["var(--error-0)"])
 
 
-def check_rows_do_not_repeat_time_and_level(page):
-    lines = {"2026-12-01T10:00:00.120Z ERROR disk full": "disk full",
-             "2026-12-01 15:30:01,000+05:30 [warn] slow": "slow",
-             'time=2026-12-01T10:00:02Z level=info msg="started"': 'msg="started"',
-             '::1 - - [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1': '::1 "GET / HTTP/1.1" 200 1',
-             '::1 - ada [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1': '::1 - ada "GET / HTTP/1.1" 200 1',
-             "2026-12-01T10:00:03Z INFO": "INFO"}
-    page.node.request("/v1/streams/prefixed/records?key=one", "\n".join(lines).encode())
+def test_rows_do_not_repeat_time_and_level(page):
+    lines = {
+        "2026-12-01T10:00:00.120Z ERROR disk full": "disk full",
+        "2026-12-01 15:30:01,000+05:30 [warn] slow": "slow",
+        'time=2026-12-01T10:00:02Z level=info msg="started"': 'msg="started"',
+        '::1 - - [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1': '::1 "GET / HTTP/1.1" 200 1',
+        '::1 - ada [01/Dec/2026:10:00:02 +0000] "GET / HTTP/1.1" 200 1':
+        '::1 - ada "GET / HTTP/1.1" 200 1', "2026-12-01T10:00:03Z INFO": "INFO"}
+    append(page.node, "prefixed", "\n".join(lines))
     # Neither of these prefixes says what the columns do.
     others = ["2026-12-01T09:59:59Z WARN was the last state", "Error reading the file"]
-    append(page.node, "prefixed", [{"time": "2026-12-01T10:00:04Z", "level": "error", "msg": text} for text in others])
+    append(page.node, "prefixed", [
+        {"time": "2026-12-01T10:00:04Z", "level": "error", "msg": text} for text in others])
     page.show(f"#streams=prefixed{PAST}")
     page.expect_texts("#rows .msg", [*lines.values(), *others])
     page.click("#rows .row")
@@ -688,8 +692,9 @@ def check_rows_do_not_repeat_time_and_level(page):
     page.expect("texts('#rows .msg')[0]", "ERROR disk full")
 
 
-def check_paths_and_constant_fields_come_last(page):
-    append(page.node, "paths", [{"time": "2026-12-01T10:00:00Z", "msg": "m", "file": "/var/log/pods/shop/0.log",
+def test_paths_and_constant_fields_come_last(page):
+    append(page.node, "paths", [{"time": "2026-12-01T10:00:00Z",
+                                 "msg": "m", "file": "/var/log/pods/shop/0.log",
                                  "app": "shop", "user": user} for user in ("ada", "bob")])
     page.show(f"#streams=paths{PAST}")
     page.expect("texts('#rows .fields')[0]", "user=ada app=shop file=…/0.log")
@@ -697,14 +702,16 @@ def check_paths_and_constant_fields_come_last(page):
     page.expect("texts('#rows .fields')[0]", "file=/var/log/pods/shop/0.log user=ada app=shop")
 
 
-def check_durations_show_percentiles(page):
-    append(page.node, "timed", [{"time": "2026-12-01T10:00:00Z", "msg": "m", "duration_ms": n, "took": f"{n / 100}s"}
+def test_durations_show_percentiles(page):
+    append(page.node, "timed", [{"time": "2026-12-01T10:00:00Z",
+                                 "msg": "m", "duration_ms": n, "took": f"{n / 100}s"}
                                 for n in range(1, 901)])
     page.show(f"#streams=timed{PAST}")
     page.open_field("duration_ms")
     page.expect_texts(values("duration_ms"), ["min 1", "p50 450", "p90 810", "p99 891", "max 900"])
     page.open_field("took")
-    page.expect_texts(f"{field('took')} :is(p, .value:last-child)", ["In 500 loaded records only.", "max 5,000 ms"])
+    page.expect_texts(f"{field('took')} :is(p, .value:last-child)",
+                      ["In 500 loaded records only.", "max 5,000 ms"])
     page.click(f"{field('duration_ms')} [data-action=chart]")
     page.expect("plot.series.map(({points}) => [...points.values()])", [[450], [810], [891]])
     page.show(f"#streams=timed{PAST}")
@@ -712,7 +719,7 @@ def check_durations_show_percentiles(page):
     page.expect_records(10)
 
 
-def check_alert_link_describes_the_search(page):
+def test_alert_link_describes_the_search(page):
     for query, wanted in [("level:error", "level:error"), ("a | sort -b | limit 3", "a"),
                           ("a | stats count() by 5m, host", "a | stats count() by host"),
                           ("| stats count() by host, 1m", "| stats count() by host"),
@@ -727,19 +734,24 @@ def drag(page, selector, pixels):
     x, y = page.run(f"(box => [box.x + box.width / 2, box.y + box.height / 2])"
                     f"(document.querySelector('{selector}').getBoundingClientRect())")
     for kind, moved in ("mousePressed", 0), ("mouseMoved", pixels), ("mouseReleased", pixels):
-        page.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, x=x + moved, y=y)
+        page.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, x=x + moved,
+                  y=y)
 
 
-def check_stack_traces_show_their_cause(page):
+def test_stack_traces_show_their_cause(page):
     frames = 60 * f"\tat {30 * 'shop.'}Cart.pay(Cart.java:7)\n"
-    java = f"failed\njava.lang.IllegalStateException: no\n{frames}Caused by: java.io.IOException: reset\n{frames}"
+    java = (f"failed\njava.lang.IllegalStateException: no\n{frames}"
+            f"Caused by: java.io.IOException: reset\n{frames}")
     python = 'Traceback (most recent call last):\n  File "a.py", line 1, in f\n    f()\n'
-    append(page.node, "traces", [{"msg": java}, {"msg": "failed", "stack": f"{python}KeyError: 7\n\n{python}Other"},
-                                 {"msg": "panic: nil map\n\ngoroutine 1:\nmain.f()\n\t/a/main.go:7 +0x1"}])
+    append(page.node, "traces",
+           [{"msg": java}, {"msg": "failed", "stack": f"{python}KeyError: 7\n\n{python}Other"},
+            {"msg": "panic: nil map\n\ngoroutine 1:\nmain.f()\n\t/a/main.go:7 +0x1"}])
     page.show("#streams=traces")
-    group = ('  + Exception Group Traceback (most recent call last):\n  |   File "a.py", line 6, in m\n'
-             '  | ExceptionGroup: 1 sub-exception\n  +-+---- 1 ----\n    | Traceback (most recent call last):\n'
-             '    |   File "a.py", line 3, in f\n    | KeyError: 8\n    +--------')
+    group = (
+        '  + Exception Group Traceback (most recent call last):\n  |   File "a.py", line 6, in m\n'
+        '  | ExceptionGroup: 1 sub-exception\n  +-+---- 1 ----\n'
+        '    | Traceback (most recent call last):\n'
+        '    |   File "a.py", line 3, in f\n    | KeyError: 8\n    +--------')
     page.expect(f"stackTraceOf({json.dumps(group)})?.summary", "KeyError: 8")
     for row, cause in (3, "panic: nil map"), (2, "KeyError: 7"), (1, "java.io.IOException: reset"):
         page.click(f"#rows .row:nth-child({row})")
@@ -753,9 +765,10 @@ def check_stack_traces_show_their_cause(page):
     page.expect("$('detail').hidden")
 
 
-def check_fields_are_those_of_the_result_by_frequency(page):
+def test_fields_are_those_of_the_result_by_frequency(page):
     append(page.node, "uneven", [{"msg": "old", "time": "2020-01-01T00:00:00Z", "former": 1}])
-    append(page.node, "uneven", [{"msg": "a", "often": 1, "alone": 1}, {"msg": "b", "often": 1}, {"msg": "c"}])
+    append(page.node, "uneven", [{"msg": "a", "often": 1, "alone": 1}, {"msg": "b", "often": 1},
+                                 {"msg": "c"}])
     names = "#fields .field-head .cut"
     page.show("#streams=uneven")
     page.expect_texts(names, ["level", "key", "often", "alone"])
@@ -764,34 +777,37 @@ def check_fields_are_those_of_the_result_by_frequency(page):
     page.expect_texts(names, ["often", "level", "key", "alone"])
     page.run("go({query: 'c'})")
     page.expect_texts(names, ["often", "level", "key"])
-    append(page.node, "even", [{"msg": "m", "app": "a", "order": n, "pod": f"p{n % 2}"} for n in range(12)])
+    append(page.node, "even",
+           [{"msg": "m", "app": "a", "order": n, "pod": f"p{n % 2}"} for n in range(12)])
     page.show("#streams=even")
     page.expect_texts(names, ["level", "order", "pod", "app", "key"])
     page.expect("fieldSample.suggested", ["pod"])
 
 
-def check_access_logs_have_fields(page):
-    page.node.request("/v1/streams/access/records",
-                      b'10.0.0.7 - - [01/Dec/2026:10:00:00 +0000] "GET /cart HTTP/1.1" 502 17 "-" "curl/8"')
+def test_access_logs_have_fields(page):
+    page.node.call("/v1/streams/access/records", b'10.0.0.7 - - [01/Dec/2026:10:00:00 +0000] '
+                   b'"GET /cart HTTP/1.1" 502 17 "-" "curl/8"').ok()
     page.show(f"#streams=access{PAST}")
     page.click("#rows .row")
-    page.expect_texts("#detail :is([data-field=client_ip], [data-field=status])", ["client_ip 10.0.0.7", "status 502"])
+    page.expect_texts("#detail :is([data-field=client_ip], [data-field=status])",
+                      ["client_ip 10.0.0.7", "status 502"])
     page.click("#tabs [value=patterns]")
     page.click("#result-table [data-action=show]")
     page.expect_texts("#pattern-terms button", ["Only ≈ GET /cart 502"])
     page.expect_records(1)
 
 
-def check_chart_is_grouped_by_stream(page):
+def test_chart_is_grouped_by_stream(page):
     page.show(f"#streams=web,shop&by=_stream{PAST}")
     page.expect_texts("#legend button", ["web 1,200", "shop 2"])
     page.click("#legend button:last-child")
     page.expect_records(2)
 
 
-def check_context_keeps_to_the_source(page):
-    append(page.node, "pods", [{"msg": msg, "pod": pod} for msg, pod in
-                               [("charging", "checkout"), ("query", "search"), ("declined", "checkout")]])
+def test_context_keeps_to_the_source(page):
+    append(page.node,
+           "pods", [{"msg": msg, "pod": pod} for msg, pod in
+                    [("charging", "checkout"), ("query", "search"), ("declined", "checkout")]])
     page.show("#streams=pods,shop&q=declined")
     page.click("#rows .row")
     page.click("#around")
@@ -802,7 +818,7 @@ def check_context_keeps_to_the_source(page):
     page.expect_texts("#rows [aria-selected=true] .msg", ["declined"])
 
 
-def check_counts_are_stacked_on_one_axis(page):
+def test_counts_are_stacked_on_one_axis(page):
     page.show(with_query("web", "| stats count() as n, avg(status) by 5m, zone"))
     page.expect_texts("#plot .scale span", ["300", "150", "0"])
     page.expect("[texts('.axis').length, texts('#plot .legend > span').at(-1)]", [1, "4 others"])
@@ -814,36 +830,39 @@ def check_counts_are_stacked_on_one_axis(page):
     page.expect("isoTime(state.until)", "2026-12-01T10:10:00.000Z")
 
 
-def check_computed_columns_are_plotted_but_are_no_filters(page):
-    page.show(with_query("web", "| stats count() as n, last(host), first(zone) as z by 1h, app | math n / 60 as rate"))
+def test_computed_columns_are_plotted_but_are_no_filters(page):
+    page.show(with_query("web", "| stats count() as n, last(host), first(zone) as z by 1h, app "
+                         "| math n / 60 as rate"))
     page.expect_texts("#measures [aria-pressed=true]", ["rate"])
-    page.expect("[...document.querySelectorAll('#result-table [data-action=only]')].map(({title}) => title)",
-                ['Filter for: "app"=web'])
+    page.expect("[...document.querySelectorAll('#result-table [data-action=only]')]"
+                ".map(({title}) => title)", ['Filter for: "app"=web'])
 
 
-def check_a_new_error_is_the_first_pattern(page):
+def test_a_new_error_is_the_first_pattern(page):
     append(page.node, "trends", [
         {"time": f"2026-12-01T10:{n:02}:00Z", "level": level, "msg": msg} for level, msg, minutes in
-        [("info", "served", range(60)), ("error", "cache miss", range(0, 60, 5)), ("error", "pool is empty", [52, 58])]
-        for n in minutes])
+        [("info", "served", range(60)), ("error", "cache miss", range(0, 60, 5)),
+         ("error", "pool is empty", [52, 58])] for n in minutes])
     page.show(f"#streams=trends&tab=patterns{PAST}")
     page.expect_texts("#result-table td:is(.level, .text), #result-table .tag",
                       ["error", "new", "pool is empty", "info", "served", "error", "cache miss"])
-    page.expect("[...document.querySelectorAll('.trend path')].map(bars => bars.getAttribute('d').match(/M/g).length)",
-                [2, 12, 12])
+    page.expect("[...document.querySelectorAll('.trend path')]"
+                ".map(bars => bars.getAttribute('d').match(/M/g).length)", [2, 12, 12])
     page.click("#result-table [data-action=hide]")
     page.expect_texts("#pattern-terms button", ["Hidden ≈ pool is empty"])
 
 
-def check_ranges_are_typed_moved_and_widened(page):
+def test_ranges_are_typed_moved_and_widened(page):
     page.show("#streams=shop&since=2020-01-01T09:00:00Z&until=2020-01-01T11:00:00Z")
     for button, hours in ("earlier", [7, 9]), ("zoom-out", [6, 10]), ("later", [10, 14]):
         page.click(f"#{button}")
         page.expect("[state.since, state.until].map(ms => new Date(ms).getUTCHours())", hours)
-    page.expect("isoTime(parseRange('2020-01-01 9:30', 'now').range.since)", "2020-01-01T04:00:00.000Z")
+    page.expect("isoTime(parseRange('2020-01-01 9:30', 'now').range.since)",
+                "2020-01-01T04:00:00.000Z")
     page.show("#streams=shop")
     page.click("#when")
-    for typed, shown in ("2020-02-30", "is not a time"), ("now", "must end"), ("now-90m", "Last 90m"):
+    for typed, shown in ("2020-02-30",
+                         "is not a time"), ("now", "must end"), ("now-90m", "Last 90m"):
         page.run("$('since').select()")
         page.type(typed)
         page.press("Enter")
@@ -852,7 +871,7 @@ def check_ranges_are_typed_moved_and_widened(page):
     page.expect_texts("#when", ["Last 3 hours"])
 
 
-def check_link_has_absolute_times_and_columns(page):
+def test_link_has_absolute_times_and_columns(page):
     append(page.node, "linked", [{"msg": "m", "pod": "a", "zone": "b"}])
     page.show("#streams=linked&alert=errors")
     page.expect("$('alert-origin').hash", "#/alerts/errors")
@@ -864,17 +883,21 @@ def check_link_has_absolute_times_and_columns(page):
     page.expect("[isLive(), texts('#rows .cell'), loadList('columns')]", [False, ["a"], ["zone"]])
 
 
-def check_links_show_the_records_in_view_whatever_their_age(page):
+def test_links_show_the_records_in_view_whatever_their_age(page):
     rng = random.Random(1)
     # The two views may differ by a fraction of a row at their edges.
     in_view = """(margin => rows.filter(({element}) => element?.isConnected &&
         element.getBoundingClientRect().top >= list.getBoundingClientRect().top + margin &&
-        element.getBoundingClientRect().bottom <= list.getBoundingClientRect().bottom - margin).map(row => row.record.msg))"""
-    for n, (count, ages) in enumerate([(5, (3600, 9000)), (9, (-600, 3_000_000)), (200, (0, 9000)), (1500, (0, 60))]):
-        append(page.node, f"aged{n}", [{"msg": f"line {i}", "time": int(time.time() - rng.randint(*ages)) * 1000}
-                                       for i in range(count)])
+        element.getBoundingClientRect().bottom <= list.getBoundingClientRect().bottom - margin)
+        .map(row => row.record.msg))"""
+    for n, (count, ages) in enumerate([(5, (3600, 9000)), (9, (-600, 3_000_000)), (200, (0, 9000)),
+                                       (1500, (0, 60))]):
+        append(page.node, f"aged{n}",
+               [{"msg": f"line {i}", "time": int(time.time() - rng.randint(*ages)) * 1000}
+                for i in range(count)])
         page.show(f"#streams=aged{n}&q=line")
-        page.run("window.copied = []; navigator.clipboard.writeText = text => copied.push(new URL(text).hash)")
+        page.run("window.copied = []; "
+                 "navigator.clipboard.writeText = text => copied.push(new URL(text).hash)")
         page.click("#share")
         seen = page.run(f"{in_view}(20)")
         page.run("choose(rows.at(-2))")
@@ -882,18 +905,22 @@ def check_links_show_the_records_in_view_whatever_their_age(page):
         search, record = page.run("copied")
         page.show("#streams=shop")
         # On a busy machine, all records can arrive between two frames.
-        page.run(f"""window.requestAnimationFrame = draw => setTimeout(() => draw(performance.now()), 500);
+        page.run(f"""window.requestAnimationFrame = draw =>
+              setTimeout(() => draw(performance.now()), 500);
             location.hash = {json.dumps(search)}""")
-        page.expect(f"[{len(seen)} > 3, {json.dumps(seen)}.filter(msg => !{in_view}(-20).includes(msg))]", [True, []])
+        page.expect(
+            f"[{len(seen)} > 3, {json.dumps(seen)}.filter(msg => !{in_view}(-20).includes(msg))]",
+            [True, []])
         page.show(record)
         page.expect_texts("#detail-message", [f"line {count - 2}"])
     page.show(f"#streams=shop&at=gone/0/0{PAST}")
     page.expect_text("request failed")
 
 
-def check_queries_of_the_browser_are_uploaded(page):
+def test_queries_of_the_browser_are_uploaded(page):
     page.show("#streams=shop")
-    old = [{"name": name, "address": "#streams=web&q=x&span=3600"} for name in ("my errors", "my errors!")]
+    old = [{"name": name, "address": "#streams=web&q=x&span=3600"}
+           for name in ("my errors", "my errors!")]
     page.run(f"localStorage.saved = JSON.stringify({json.dumps(old)})")
     page.click("#queries-button")
     page.click("#upload")
@@ -902,57 +929,18 @@ def check_queries_of_the_browser_are_uploaded(page):
     page.run("Promise.all(saved.searches.map(deleteSearch))")
 
 
-def check_policy_stops_markup_and_other_hosts(page):
+def test_policy_stops_markup_and_other_hosts(page):
     page.show(f"#streams=shop{PAST}")
     page.run("""try { document.body.innerHTML = '<b>'; } catch {}
         fetch('http://127.0.0.2:9/').catch(() => {})""")
-    page.expect("spy.errors.map(text => text.split(':')[0]).sort()", ["connect-src", "require-trusted-types-for"])
+    page.expect("spy.errors.map(text => text.split(':')[0]).sort()",
+                ["connect-src", "require-trusted-types-for"])
     page.run("spy.errors = []")
 
 
-def check_all_modules_of_the_search_are_preloaded(page):
+def test_all_modules_of_the_search_are_preloaded(page):
     page.show(f"#streams=shop{PAST}")
-    page.expect("""performance.getEntriesByType('resource').map(({name}) => name).filter(name => name.endsWith('.js') &&
-        ![...document.querySelectorAll('link, script')].some(({href, src}) => (href || src) === name))""", [])
-
-
-def run_checks(page, names):
-    findings = []
-    for name in names:
-        page.resize(1280, 800)
-        try:
-            globals()[name](page)
-            page.expect("spy.errors", [])
-        except (Finding, RuntimeError) as finding:
-            findings.append(f"{name}: {finding}")
-        page.run("localStorage.clear(); sessionStorage.removeItem('recent')")
-    return findings
-
-
-def main():
-    if not CHROMIUM:
-        print("skipped: Chromium is not installed")
-        return 77
-    names = sys.argv[2:] or [name for name in globals() if name.startswith("check_")]
-    with tempfile.TemporaryDirectory() as directory:
-        node = Node(sys.argv[1], pathlib.Path(directory))
-        try:
-            for stream, records in {"shop": [ERROR, DONE], "web": WEB, "odd": ODD}.items():
-                append(node, stream, records)
-            node.request("/v1/streams/nested/records?key=one", "\n".join(NESTED).encode())
-            node.request("/v1/streams/lines/records?key=one",
-                         "".join(f"line {n}\n" for n in range(1, 2001)).encode())
-            with proxy_below_path(node) if NGINX else contextlib.nullcontext() as address:
-                page = SearchPage(node, pathlib.Path(directory) / "downloads", address)
-                try:
-                    findings = run_checks(page, names)
-                finally:
-                    page.close()
-        finally:
-            node.stop()
-    print(*findings, f"{len(names)} checks, {len(findings)} findings", sep="\n")
-    return 1 if findings else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    page.expect("""performance.getEntriesByType('resource').map(({name}) => name)
+        .filter(name => name.endsWith('.js') &&
+        ![...document.querySelectorAll('link, script')]
+            .some(({href, src}) => (href || src) === name))""", [])

@@ -66,7 +66,8 @@ def application_record(rng, stream, ms):
     record = Record(stream, ms, rng.choice(LEVELS + ["info", None]), text, {})
     if rng.random() < 0.9:
         record.fields["host"] = rng.choice(HOSTS)
-    members = {"status": rng.choice(STATUSES), "took": rng.randrange(3000), "user": rng.choice(USERS)}
+    members = {"status": rng.choice(STATUSES), "took": rng.randrange(3000),
+               "user": rng.choice(USERS)}
     members = {name: value for name, value in members.items() if rng.random() < 0.8}
     record.form = rng.choice(["text", "json", "logfmt"])
     if record.form == "text":
@@ -160,9 +161,10 @@ class Reference:
         return Query(text, self.known[text])
 
     def where_any(self, text, source, texts_of, matches):
-        """Selects the records for which one of texts_of(record) matches. `source` names that function.
+        """Selects the records for which one of texts_of(record) matches.
 
-        Most texts occur in many records, so each distinct one is tested only once.
+        `source` names that function. Most texts occur in many records, so each distinct one is
+        tested only once.
         """
         if source not in self.times_by_text:
             self.times_by_text[source] = collections.defaultdict(list)
@@ -171,7 +173,8 @@ class Reference:
                     self.times_by_text[source][each].append(record.ms)
         if text not in self.known:
             times = self.times_by_text[source]
-            self.known[text] = frozenset(ms for each in filter(matches, times) for ms in times[each])
+            self.known[text] = frozenset(ms for each in filter(matches, times)
+                                         for ms in times[each])
         return Query(text, self.known[text])
 
     def anywhere(self, text, matches):
@@ -197,7 +200,8 @@ class Reference:
             phrase = f"{self.rng.choice(WORDS[:4])} {word}"
             return self.anywhere(f'"{phrase}"', text_matcher(phrase))
         if kind == 3:
-            pattern = self.rng.choice([r"time.?out", r"[0-9]{5}", r"^refused", r"сбой|订单", r"ОШИБ.А"])
+            pattern = self.rng.choice([r"time.?out", r"[0-9]{5}", r"^refused", r"сбой|订单",
+                                       r"ОШИБ.А"])
             flags = re.IGNORECASE if pattern == pattern.lower() else 0
             return self.as_stored(f'~"{pattern}"', re.compile(pattern, flags).search)
         if kind == 4:
@@ -219,14 +223,16 @@ class Reference:
         if kind == 2:
             return self.in_field(f"{name}:*", name, lambda _: True)
         if kind == 3:
-            name, low = rng.choice([("status", 404), ("status", 500), ("took", 100), ("took", 2500)])
+            name, low = rng.choice([("status", 404),
+                                    ("status", 500), ("took", 100), ("took", 2500)])
             return self.in_field(f"{name}>={low}", name, lambda v: int(v) >= low)
         if kind == 4:
             low = rng.randrange(0, 3000, 500)
             return self.in_field(f"took:{low}..{low + 700}", "took",
                                  lambda v: low <= int(v) <= low + 700)
         if kind == 5:
-            name, value = "ip", rng.choice(FREQUENT_ADDRESSES + ["10.1.0.0", "10.1.195.79", "10.2.0.0"])
+            name, value = "ip", rng.choice(FREQUENT_ADDRESSES
+                                           + ["10.1.0.0", "10.1.195.79", "10.2.0.0"])
         equal = self.in_field(f"{name}={value}", name, lambda v: v == value)
         return self.negate(f"{name}!={value}", equal) if kind == 6 else equal
 
@@ -247,7 +253,8 @@ class Reference:
         # "web1" and "東京" are also values of a label, which a line filter must not see.
         word = self.rng.choice(WORDS + ["web1", "東京", "app-"])
         if self.rng.random() < 0.3:
-            pattern = self.rng.choice([r"time.?out", r"(?i)refused", r"[0-9]{5}", r"сбой|订单", r"^web"])
+            pattern = self.rng.choice([r"time.?out", r"(?i)refused", r"[0-9]{5}", r"сбой|订单",
+                                       r"^web"])
             found = self.where(f"|~ `{pattern}`", lambda r: re.search(pattern, r.message))
         else:
             found = self.where(f"|= `{word}`", lambda r: word in r.message)
@@ -256,7 +263,8 @@ class Reference:
     def label_matcher(self):
         host = self.rng.choice(HOSTS + [""])
         if self.rng.random() < 0.3:
-            found = self.where('host=~"web."', lambda r: re.fullmatch("web.", r.fields.get("host", "")))
+            found = self.where('host=~"web."',
+                               lambda r: re.fullmatch("web.", r.fields.get("host", "")))
             return self.negate('host!~"web."', found) if self.rng.random() < 0.5 else found
         found = self.where(f'host="{host}"', lambda r: r.fields.get("host", "") == host)
         return self.negate(f'host!="{host}"', found) if self.rng.random() < 0.5 else found
@@ -275,6 +283,7 @@ class Reference:
         if form:
             stages.append(self.parser(form))
             if self.rng.random() < 0.5:
-                stages.append(self.where("| status >= 404", lambda r: r.members.get("status", 0) >= 404))
+                stages.append(self.where("| status >= 404",
+                                         lambda r: r.members.get("status", 0) >= 404))
         text = "{" + ", ".join(m.text for m in matchers) + "} " + " ".join(s.text for s in stages)
         return Query(text, frozenset.intersection(*(part.selected for part in matchers + stages)))

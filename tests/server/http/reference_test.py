@@ -3,8 +3,7 @@
 The data has late records, 50,000 distinct values of one field, and words in five scripts, with and
 without JSON escapes. Part of it is in compressed, indexed segments and part of it is not.
 
-usage: reference_test.py BIN_DIRECTORY [SEED]
-It runs 200 queries, or 2,000 with LIGNUM_STRESS=full.
+It runs 200 queries, or 2,000 with LIGNUM_STRESS=full. LIGNUM_SEED selects other data and queries.
 """
 
 import collections
@@ -14,17 +13,11 @@ import itertools
 import json
 import math
 import os
-import pathlib
 import random
-import subprocess
-import sys
-import tempfile
-import urllib.error
-import urllib.parse
 import zoneinfo
 
-from node import Node
-from reference import SPAN_MS, START_MS, STREAMS, WORDS, Query, Reference, text_matcher
+from tests.server.http.reference import (SPAN_MS, START_MS, STREAMS, WORDS, Query, Reference,
+                                         text_matcher)
 
 HOUR_MS = 3_600_000
 ZONES = ["UTC", "Europe/Berlin", "Asia/Kolkata", "America/Los_Angeles"]
@@ -80,20 +73,17 @@ class Comparison:
 
     def logctl(self, *arguments, zone="UTC", text=None):
         self.request = f"TZ={zone} logctl {arguments}"
-        done = subprocess.run(
-            [self.node.programs / "logctl", "--endpoints", self.node.endpoint, "--timeout", "60s",
-             *arguments], input=text, capture_output=True, encoding="utf-8", check=False,
-            env=os.environ | {"TZ": zone, "LOGCTL_CONFIG": "/nonexistent"})
+        done = self.node.run_logctl(*arguments, stdin=text or "", env={"TZ": zone})
         if done.returncode != 0:
             raise Mismatch(f"exit code {done.returncode}: {done.stderr}")
         return done.stdout
 
     def get(self, path, parameters):
         self.request = f"GET {path} {parameters}"
-        try:
-            return self.node.request(f"{path}?{urllib.parse.urlencode(parameters)}")
-        except urllib.error.HTTPError as error:
-            raise Mismatch(f"status {error.code}: {error.read().decode()}") from None
+        reply = self.node.call(path, query=parameters)
+        if reply.status != 200:
+            raise Mismatch(f"status {reply.status}: {reply.text}")
+        return reply.text
 
     def load(self):
         for shards, stream in enumerate(STREAMS, 1):
@@ -104,7 +94,8 @@ class Comparison:
                                  "event_time": rfc3339(r.ms)}) + "\n"
                      for r in records[start:start + 4000] if r.stream == stream]
             if lines:
-                self.logctl("append", stream, "--records", "--batch-size", "8KiB", text="".join(lines))
+                self.logctl("append", stream, "--records", "--batch-size", "8KiB",
+                            text="".join(lines))
 
     def time_range(self):
         """Returns [since, until) in milliseconds. Half of the bounds are the time of a record."""
@@ -118,14 +109,16 @@ class Comparison:
     def selection(self, streams=None, query=None):
         """Returns streams, parameters, and the records that they select by ascending time."""
         streams = streams or self.rng.choice(["app-*", "app-*", "*", "app-a,app-c", "app-b"])
-        names = {s for s in STREAMS for pattern in streams.split(",") if fnmatch.fnmatch(s, pattern)}
+        names = {s for s in STREAMS
+                 for pattern in streams.split(",") if fnmatch.fnmatch(s, pattern)}
         query = query or self.reference.query()
         parameters = {"query": query.text} if query.text else {}
         since, until = START_MS, START_MS + SPAN_MS
         if self.rng.random() < 0.5:
             since, until = self.time_range()
             parameters |= {"since": rfc3339(since), "until": rfc3339(until)}
-        records = [self.reference.by_time[ms] for ms in sorted(query.selected) if since <= ms < until]
+        records = [self.reference.by_time[ms]
+                   for ms in sorted(query.selected) if since <= ms < until]
         records = [record for record in records if record.stream in names]
         self.matched = len(records)
         return streams, parameters, records
@@ -144,8 +137,8 @@ class Comparison:
     def check_read(self, interface):
         streams, parameters, records = self.selection(self.rng.choice(["app-*", "app-a,app-c"]))
         lines = self.ask(interface, "read", streams, parameters)
-        expect(sorted((milliseconds(line["event_time"]), line["stream"], line["msg"]) for line in lines),
-               [(r.ms, r.stream, r.message) for r in records])
+        expect(sorted((milliseconds(line["event_time"]), line["stream"], line["msg"])
+                      for line in lines), [(r.ms, r.stream, r.message) for r in records])
 
     def check_event_time_order(self, interface):
         streams, parameters, records = self.selection()
@@ -155,7 +148,8 @@ class Comparison:
             parameters["reverse"] = "true"
             records.reverse()
         lines = self.ask(interface, "read", streams, parameters)
-        expect([milliseconds(line["event_time"]) for line in lines], [r.ms for r in records[:limit]])
+        expect([milliseconds(line["event_time"]) for line in lines],
+               [r.ms for r in records[:limit]])
 
     def check_count(self, interface):
         streams, parameters, records = self.selection()
@@ -176,7 +170,8 @@ class Comparison:
         expect(sum(row["records"] for row in rows), len(records))
         rows = [row for row in rows if not row.get("others")]
         expect([row["records"] for row in rows], [counts[row["value"]] for row in rows])
-        expect([row["records"] for row in rows], sorted(counts.values(), reverse=True)[:limit.get("limit")])
+        expect([row["records"] for row in rows], sorted(counts.values(),
+                                                        reverse=True)[:limit.get("limit")])
 
     def check_count_by_interval(self, interface):
         streams, parameters, records = self.selection("app-*")
@@ -196,10 +191,11 @@ class Comparison:
                {host: (sum(v), min(v), max(v)) for host, v in groups.items() if v})
 
     def check_same_options(self):
-        """logctl and HTTP must return the same rows for a combination of options, or both refuse it.
+        """logctl and HTTP return the same rows for a combination of options, or both refuse it.
 
-        The differences that the frozen interfaces keep are not drawn: only logctl refuses a reversed
-        range or one pattern without a match, and only HTTP refuses `last` with a start or an order.
+        The differences that the frozen interfaces keep are not drawn: only logctl refuses a
+        reversed range or one pattern without a match, and only HTTP refuses `last` with a start or
+        an order.
         """
         streams, parameters, _ = self.selection("app-*", Query("", self.reference.everything))
         stages = ["", "| where status>=500", "| json | where took>10 | fields took"]
@@ -213,8 +209,9 @@ class Comparison:
             stages += ["| stats count() by host", "| sort status | fields status, _time"]
             same = {option: flag for option, flag in [
                 (("reverse", "true"), "-r"), (("order", "event-time"), "--order=event-time"),
-                (("cursor", "true"), "--show-cursor"), (("range_by", "append-time"), "--range-by=append-time"),
-            ] if self.rng.random() < 0.3} | {("limit", 30): "-n30"}
+                (("cursor", "true"), "--show-cursor"),
+                (("range_by", "append-time"), "--range-by=append-time"),]
+                    if self.rng.random() < 0.3} | {("limit", 30): "-n30"}
         parameters["query"] = "level:>=info " + self.rng.choice(stages)
 
         def rows(refusal, send):
@@ -226,11 +223,14 @@ class Comparison:
                     raise
                 return ["refused"]
         flags = [f"--{name}={value}" for name, value in parameters.items()]
-        expect(rows("status 400", lambda: self.get(f"/v1/streams/{streams}/records", parameters | dict(same.keys()))),
-               rows("exit code 2", lambda: self.logctl(command, streams, *flags, *same.values(), "-o", "json")))
+        expect(rows("status 400", lambda: self.get(f"/v1/streams/{streams}/records",
+                                                   parameters | dict(same.keys()))),
+               rows("exit code 2",
+                    lambda: self.logctl(command, streams, *flags, *same.values(), "-o", "json")))
 
     def check_grep(self):
-        word = self.rng.choice([word for word in WORDS if "." not in word])[:self.rng.choice([3, 9])]
+        word = self.rng.choice([word for word in WORDS if "." not in word])[
+            : self.rng.choice([3, 9])]
         found = self.reference.anywhere(f"-g {word}", text_matcher(word, False, False))
         self.matched = len(found.selected)
         expect(self.ask("logctl", "count", "*", {"grep": word})[0]["records"], self.matched)
@@ -266,7 +266,8 @@ class Comparison:
         hours, offset = self.rng.choice([1, 6, 24]), self.rng.choice([0, 0, 5])
         window = f"[{hours}h]" + (f" offset {offset}h" if offset else "")
         unwraps = self.rng.random() < 0.4
-        query = self.reference.logql(self.rng.choice(["json", "logfmt"] if unwraps else [None, "json"]))
+        query = self.reference.logql(self.rng.choice(["json", "logfmt"] if unwraps
+                                                     else [None, "json"]))
         if unwraps:
             took = self.reference.where('| took != ""', lambda r: "took" in r.members)
             query = Query(f"{query.text} {took.text} | unwrap took", query.selected & took.selected)
@@ -319,9 +320,12 @@ class Comparison:
                    (10, "logql", self.check_logql_metric), (12, "both", self.check_same_options)])
 
 
-def run(node, seed, total):
+def test_random_queries_agree_with_the_reference(cluster):
+    seed = int(os.environ.get("LIGNUM_SEED", 1))
+    total = 2000 if os.environ.get("LIGNUM_STRESS") == "full" else 200
+    cluster.use_token, cluster.timeout = False, "60s"
     rng = random.Random(seed)
-    comparison = Comparison(node, rng)
+    comparison = Comparison(cluster.start_node(), rng)
     comparison.load()
     checks = comparison.checks()
     chosen = checks + rng.choices(checks, [check[0] for check in checks], k=total - len(checks))
@@ -336,19 +340,4 @@ def run(node, seed, total):
     by_interface = dict(collections.Counter(check[1] for check in chosen))
     print(f"{total} queries {by_interface} over {len(comparison.reference.records)} records, "
           f"{nonempty} with results: {failures} mismatches")
-    return failures == 0 and nonempty > total / 2
-
-
-def main():
-    seed = int(sys.argv[2]) if len(sys.argv) > 2 else 1
-    with tempfile.TemporaryDirectory() as directory:
-        node = Node(sys.argv[1], pathlib.Path(directory))
-        try:
-            passed = run(node, seed, 2000 if os.environ.get("LIGNUM_STRESS") == "full" else 200)
-        finally:
-            node.stop()
-    sys.exit(0 if passed else 1)
-
-
-if __name__ == "__main__":
-    main()
+    assert failures == 0 and nonempty > total / 2

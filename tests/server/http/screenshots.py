@@ -1,7 +1,6 @@
-#!/usr/bin/env -S python3 -B
 """Stages the incident of docs/console.md, follows its steps, and saves its pictures.
 
-    tests/server/http/screenshots.py build/dev/bin docs/console
+    python3 -Bm tests.server.http.screenshots build/dev/bin docs/console
 
 Needs Chromium and pngquant. The lines are modeled on those of nginx, psycopg2 and PostgreSQL 15.
 Their times are relative to now, so each run gives slightly different pictures.
@@ -13,11 +12,10 @@ import pathlib
 import random
 import subprocess
 import sys
-import tempfile
 import time
 
-from node import Node
-from page_test import SearchPage
+from tests.harness import Cluster
+from tests.server.http.pages import SearchPage
 
 WIDTH = 1100
 TRACEBACK = """Traceback (most recent call last):
@@ -42,35 +40,36 @@ def incident_logs():
     now = datetime.datetime.now(datetime.timezone.utc)
     web, checkout, postgres = [], [], []
     is_locked = False
-    for order, age in enumerate(sorted((chance.uniform(0, 890) for _ in range(1800)), reverse=True), 7000):
+    for order, age in enumerate(sorted((chance.uniform(0, 890) for _ in range(1800)), reverse=True),
+                                7000):
         at = now - datetime.timedelta(seconds=age)
         stamp = f"{at:%F %T.%f}"[:-3]
         if age < 240 and not is_locked:
             is_locked = True
-            postgres.append(f"{stamp} UTC [3048] deploy@shop LOG:  statement: ALTER TABLE orders ALTER id TYPE bigint")
+            postgres.append(f"{stamp} UTC [3048] deploy@shop LOG:  "
+                            "statement: ALTER TABLE orders ALTER id TYPE bigint")
             continue
         path = chance.choice(["/", f"/cart/{order}", "/pay"])
         fails = is_locked and path == "/pay"
         web.append(f'203.0.113.{chance.randrange(10, 99)} - - [{at:%d/%b/%Y:%T} +0000] '
-                   f'"{"POST" if path == "/pay" else "GET"} {path} HTTP/1.1" {500 if fails else 200} 512 "-" "Mozilla/5.0"')
+                   f'"{"POST" if path == "/pay" else "GET"} {path} HTTP/1.1" '
+                   f'{500 if fails else 200} 512 "-" "Mozilla/5.0"')
         if order % 400 == 0:
             postgres.append(f"{stamp} UTC [812] LOG:  checkpoint starting: time")
         if fails:
             checkout.append(f"{stamp} ERROR order {order} failed\n{TRACEBACK}")
-            postgres.append(f"{stamp} UTC [2989] app@shop ERROR:  canceling statement due to lock timeout")
+            postgres.append(
+                f"{stamp} UTC [2989] app@shop ERROR:  canceling statement due to lock timeout")
         elif path == "/pay":
             checkout.append(f"{stamp} INFO order {order} saved took={chance.randrange(5, 90)}ms")
     return {"shop-web": web, "shop-checkout": checkout, "postgres": postgres}
 
 
 def stage(node):
-    def logctl(*arguments, lines=()):
-        subprocess.run([node.programs / "logctl", "-q", "-e", node.endpoint, *arguments], check=True,
-                       input="\n".join(lines), text=True, env={"TZ": "UTC"})
-
     for (stream, lines), host in zip(incident_logs().items(), ("web1", "app1", "db1")):
-        logctl("append", stream, "--create", "--multiline", "auto", "-F", f"host={host}", lines=lines)
-    logctl("receivers", "add", "oncall", "--webhook", "https://example.com/oncall")
+        node.logctl("append", stream, "--create", "--multiline", "auto", "-F", f"host={host}",
+                    stdin="\n".join(lines), env={"TZ": "UTC"})
+    node.logctl("receivers", "add", "oncall", "--webhook", "https://example.com/oncall")
 
 
 def investigate(page, output):
@@ -78,12 +77,14 @@ def investigate(page, output):
         """Saves `height` pixels of the window, from the element `top` downward and to the right."""
         page.call("Input.dispatchMouseEvent", type="mouseMoved", x=0, y=0)
         page.expect_texts("[aria-busy=true]", [])
-        time.sleep(1)  # for transitions
+        time.sleep(1)  # The transitions of the style sheet must end.
         page.expect("spy.errors", [])
         box = page.run(f"document.querySelector('{top}').getBoundingClientRect().toJSON()")
-        clip = {"x": box["x"], "y": box["y"], "width": box["width"], "height": height or box["height"], "scale": 1}
+        clip = {"x": box["x"], "y": box["y"], "width": box["width"], "height": height
+                or box["height"], "scale": 1}
         picture = base64.b64decode(page.call("Page.captureScreenshot", clip=clip)["data"])
-        (output / f"{name}.png").write_bytes(subprocess.check_output(["pngquant", "--nofs", "-"], input=picture))
+        (output / f"{name}.png").write_bytes(
+            subprocess.check_output(["pngquant", "--nofs", "-"], input=picture))
 
     page.call("Emulation.setTimezoneOverride", timezoneId="UTC")
     page.resize(WIDTH, 560)
@@ -123,17 +124,10 @@ def investigate(page, output):
 def main():
     output = pathlib.Path(sys.argv[2])
     output.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory() as directory:
-        node = Node(sys.argv[1], pathlib.Path(directory), ["--groups", "1"])
-        try:
-            stage(node)
-            page = SearchPage(node, pathlib.Path(directory))
-            try:
-                investigate(page, output)
-            finally:
-                page.close()
-        finally:
-            node.stop()
+    with Cluster(sys.argv[1]) as cluster:
+        node = cluster.start_node("--groups", "1")
+        stage(node)
+        investigate(SearchPage(node), output)
 
 
 if __name__ == "__main__":

@@ -1,29 +1,20 @@
-#!/usr/bin/env -S python3 -B
 """Runs the examples of docs/clients.md against a temporary node.
 
 Each example runs as a reader would run it, on another port. Afterwards the stream must have exactly
 the records that are listed here. Examples whose language or package is not installed are skipped.
-
-    tests/server/http/snippets_test.py build/dev/bin
 """
 
-import json
-import os
-import pathlib
 import re
-import shutil
-import signal
-import subprocess
-import sys
-import tempfile
-import time
 
-from node import Node
+import pytest
 
-PAGE = pathlib.Path(__file__).parents[3] / "docs/clients.md"
+from tests.harness import DOCS, missing, output_of, run, wait_until
+
+PAGE = DOCS / "clients.md"
 REFUSED = ("error", "payment refused", "42")
 # It sends one record, and would then wait for more.
-FLUENT_BIT = ["timeout", "--preserve-status", "--signal=INT", "4", "fluent-bit", "-i", "dummy", "-p",
+FLUENT_BIT = ["timeout",
+              "--preserve-status", "--signal=INT", "4", "fluent-bit", "-i", "dummy", "-p",
               'dummy={"log": "payment refused", "level": "error", "amount": 42}', "-p", "samples=1",
               "-c", "example.conf"]
 
@@ -63,101 +54,62 @@ def blocks_of(page):
     return blocks
 
 
-def missing(tool):
-    """Why an example cannot be run here."""
-    if not shutil.which(tool):
-        return f"{tool} is not installed"
-    if tool == "go":
-        # To compile them takes a minute.
-        stale = subprocess.run(["go", "list", "-f", "{{.Stale}}", "net/http"], capture_output=True,
-                               text=True, check=False).stdout
-        if stale.strip() != "false":
-            return "Go's packages are not compiled; run: go build net/http"
-    if tool == "opentelemetry-instrument" and subprocess.run(
-            ["python3", "-c", "import opentelemetry.instrumentation.logging"],
-            capture_output=True, check=False).returncode != 0:
-        return "python3 does not have the packages of OpenTelemetry"
-    return None
+def skip_without(tool):
+    if reason := missing(tool):
+        pytest.skip(reason)
+    # To compile them takes a minute.
+    if tool == "go" and run("go", "list", "-f", "{{.Stale}}", "net/http").stdout.strip() != "false":
+        pytest.skip("Go's packages are not compiled; run: go build net/http")
+    if tool == "opentelemetry-instrument" and run(
+            "python3", "-c", "import opentelemetry.instrumentation.logging").returncode != 0:
+        pytest.skip("python3 does not have the packages of OpenTelemetry")
 
 
 def records_of(node):
     """Level, message and the field `amount` of each record in the stream of the examples."""
-    records = map(json.loads, node.request("/v1/streams/app/records").splitlines())
-    return [(record["level"], record["msg"], record["fields"].get("amount")) for record in records]
+    return [(record["level"], record["msg"], record["fields"].get("amount"))
+            for record in node.records("app")]
 
 
-def run_appending(node, command, directory, expected):
-    before = records_of(node)
-    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120,
-                          check=False)
-    if done.returncode != 0:
-        return f"ended with {done.returncode}: {done.stderr or done.stdout}"
-    appended = records_of(node)[len(before):]
-    return None if appended == [expected] else f"appended {appended} instead of {expected}"
+@pytest.fixture(scope="module")
+def node(module_cluster):
+    node = module_cluster.start_node()
+    node.call("/v1/streams/app/records", b"first").ok()
+    return node
 
 
-def run_following(node, command, directory, name):
+def assert_follows(node, cluster, command, name):
     """Appends until the example prints a record, then one more, which it must print, too."""
-    output = directory / "output"
-    with output.open("w") as out:
-        follower = subprocess.Popen(command, cwd=directory, stdout=out, stderr=subprocess.STDOUT,
-                                    start_new_session=True)
-    try:
-        deadline = time.monotonic() + 20
-        text, last = f"first for {name}", f"last for {name}"
-        while time.monotonic() < deadline and follower.poll() is None:
-            if text:
-                node.request("/v1/streams/app/records", text.encode())
-            time.sleep(0.1)
-            printed = output.read_text()
-            if last in printed:
-                return None
-            if text == last:
-                text = None
-            elif text and text in printed:
-                text = last
-        return f"printed: {output.read_text()}"
-    finally:
-        os.killpg(follower.pid, signal.SIGKILL)
-        follower.wait()
+    follower = cluster.spawn(*command, log="output")
+
+    def has_printed(text):
+        assert follower.poll() is None
+        return text in (cluster.directory / "output").read_text()
+    first, last = f"first for {name}", f"last for {name}"
+    wait_until(lambda: node.call("/v1/streams/app/records", first).ok() and has_printed(first))
+    node.call("/v1/streams/app/records", last).ok()
+    wait_until(lambda: has_printed(last))
 
 
-def main():
-    blocks = blocks_of(PAGE.read_text())
+def test_every_example_is_listed():
     listed = {(heading, number) for heading, numbers, *_ in EXAMPLES for number in numbers}
-    failed = [f"{heading}: example {number + 1} is not tested"
-              for heading, found in blocks.items() if heading not in NOT_RUN
-              for number in range(len(found)) if (heading, number) not in listed]
-    passed = skipped = 0
-    with tempfile.TemporaryDirectory() as root:
-        directory = pathlib.Path(root)
-        node = Node(sys.argv[1], directory)
-        try:
-            node.request("/v1/streams/app/records", b"first")
-            (directory / "app.py").write_text(APP)
-            for heading, numbers, tool, command, expected in EXAMPLES:
-                name = f"{heading}, example {numbers[0] + 1}"
-                if reason := missing(tool):
-                    print(f"skipped  {name}: {reason}")
-                    skipped += 1
-                    continue
-                text = "".join(blocks[heading][number] for number in numbers)
-                text = re.sub("^pip install .*", "", text, flags=re.M)
-                text = text.replace("http://localhost:7402", node.address)
-                text = text.replace(" 7402\n", f" {node.address.rpartition(':')[2]}\n")
-                (directory / command[-1]).write_text(text)
-                started = time.monotonic()
-                failure = (run_following(node, command, directory, name) if expected is None
-                           else run_appending(node, command, directory, expected))
-                print(f"{'FAILED ' if failure else 'ok     '}  {name}, {time.monotonic() - started:.1f} s")
-                passed += not failure
-                if failure:
-                    failed.append(f"{name}: {failure}")
-        finally:
-            node.stop()
-    print(*failed, f"{passed} passed, {len(failed)} failed, {skipped} skipped", sep="\n")
-    return 1 if failed or not passed else 0
+    assert listed >= {(heading, number) for heading, found in blocks_of(PAGE.read_text()).items()
+                      if heading not in NOT_RUN for number in range(len(found))}
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("heading, numbers, tool, command, expected", EXAMPLES,
+                         ids=[f"{heading}-{numbers[0] + 1}" for heading, numbers, *_ in EXAMPLES])
+def test_example(node, cluster, heading, numbers, tool, command, expected):
+    skip_without(tool)
+    text = "".join(blocks_of(PAGE.read_text())[heading][number] for number in numbers)
+    text = re.sub("^pip install .*", "", text, flags=re.M)
+    text = text.replace("http://localhost:7402", node.url)
+    text = text.replace(" 7402\n", f" {node.http_port}\n")
+    (cluster.directory / command[-1]).write_text(text)
+    (cluster.directory / "app.py").write_text(APP)
+    if expected is None:
+        assert_follows(node, cluster, command, heading)
+    else:
+        before = records_of(node)
+        output_of(cluster.run(*command))
+        assert records_of(node)[len(before):] == [expected]

@@ -26,11 +26,13 @@ def go_string(text):
 
 
 def ninth_decile(values):
-    return statistics.quantiles(values, n=10, method="inclusive")[-1] if len(values) > 1 else values[0]
+    return statistics.quantiles(values, n=10,
+                                method="inclusive")[-1] if len(values) > 1 else values[0]
 
 
-UNWRAPPING = {"sum": sum, "avg": statistics.fmean, "min": min, "max": max, "stddev": statistics.pstdev,
-              "first": operator.itemgetter(0), "last": operator.itemgetter(-1), "quantile": ninth_decile}
+UNWRAPPING = {
+    "sum": sum, "avg": statistics.fmean, "min": min, "max": max, "stddev": statistics.pstdev,
+    "first": operator.itemgetter(0), "last": operator.itemgetter(-1), "quantile": ninth_decile}
 
 
 def over_time(function, values):
@@ -43,7 +45,8 @@ class LogqlQuestions(Questions):
         return "" if self.form == "fields" else f"| {self.form}"
 
     def line_filter(self):
-        sign, piece, pattern = self.pick("|", "|", "!"), self.fragment(), self.pick("", "(?i)") + self.pick(*PATTERNS)
+        sign, piece, pattern = self.pick("|", "|", "!"), self.fragment(), self.pick(
+            "", "(?i)") + self.pick(*PATTERNS)
         text, test = self.pick((f"= {go_string(piece)}", lambda line: piece in line),
                                (f"~ `{pattern}`", regex(pattern).search))
         return Term(sign + text, lambda record: bool(test(record.line)) == (sign == "|"))
@@ -63,7 +66,8 @@ class LogqlQuestions(Questions):
         return Term(f"| {label}{text}", lambda record: test(record.labels.get(label, "")))
 
     def filters(self):
-        a, b = (self.pick(self.line_filter, self.label_filter, self.label_filter)() for _ in range(2))
+        a, b = (self.pick(
+            self.line_filter, self.label_filter, self.label_filter)() for _ in range(2))
         both = Term(f"{a.text} {b.text}", lambda record: a.test(record) and b.test(record), [a, b])
         return self.pick(EVERYTHING, a, b, both)
 
@@ -71,17 +75,22 @@ class LogqlQuestions(Questions):
         limit, direction = self.pick(1, 10, 100), self.pick("backward", "backward", "forward")
 
         def digest(result):
-            return sorted((int(ns) // 10**6, line) for series in result for ns, line in series["values"])
+            return sorted((int(ns) // 10**6, line) for series in result
+                          for ns, line in series["values"])
 
         def requests(term, records):
             found = sorted((record.ms, record.line) for record in filter(term.test, records))
-            parameters = {"query": f"SELECTOR {self.parser()} {term.text}", "limit": limit, "direction": direction}
-            return [Request("logql", parameters, digest, found[:limit] if direction == "forward" else found[-limit:])]
+            parameters = {"query": f"SELECTOR {self.parser()} {term.text}", "limit": limit,
+                          "direction": direction}
+            return [Request("logql", parameters, digest, found[:limit] if direction == "forward"
+                            else found[-limit:])]
         return self.filters(), requests
 
     def ask_metric(self):
-        function, label = self.pick(*["count"] * 5, "bytes", *UNWRAPPING), self.pick("na", "nb", "obj_id", "sa")
-        by = self.rng.sample(["few", "pod", self.pick("nc", "sb", "obj_in_tag")], self.rng.randrange(3))
+        function, label = self.pick(*["count"] * 5, "bytes",
+                                    *UNWRAPPING), self.pick("na", "nb", "obj_id", "sa")
+        by = self.rng.sample(["few", "pod", self.pick("nc", "sb", "obj_in_tag")],
+                             self.rng.randrange(3))
         width, offset = self.pick(60, 420, 600, 1500), self.pick(0, 0, 90)
         start, step = START + self.pick(0, 17), self.pick(300, 600, 777)
 
@@ -91,7 +100,8 @@ class LogqlQuestions(Questions):
             if function not in UNWRAPPING:
                 return f"sum {grouping} ({function}_over_time({lines} {window}))"
             rank = "0.9, " if function == "quantile" else ""
-            return f"{function}_over_time({rank}{lines} | unwrap {label} {NO_ERROR} {window}) {grouping}"
+            return (f"{function}_over_time({rank}{lines} | unwrap {label} {NO_ERROR} {window}) "
+                    f"{grouping}")
 
         def sample(record):
             if function in UNWRAPPING:
@@ -107,36 +117,48 @@ class LogqlQuestions(Questions):
             samples = collections.defaultdict(list)
             for record in sorted(filter(term.test, self.records), key=lambda record: record.ms):
                 for point in range(start, start + SPAN + 1, step):
-                    if 0 <= (point - offset) * 1000 - record.ms < width * 1000 and sample(record) is not None:
-                        samples[(point, *(record.labels.get(name, "") for name in by))].append(sample(record))
-            return [Request("logql", {"query": query(term), "start": start, "end": start + SPAN, "step": step},
-                            digest, {key: over_time(function, values) for key, values in samples.items()})]
+                    if 0 <= (point - offset) * 1000 - record.ms < width * 1000 and sample(
+                            record) is not None:
+                        samples[(point, *(record.labels.get(name, "") for name in by))].append(
+                            sample(record))
+            return [Request(
+                "logql", {"query": query(term), "start": start, "end": start + SPAN, "step": step},
+                digest, {key: over_time(function, values) for key, values in samples.items()})]
         return self.filters(), requests
 
     def ask_any_logql(self):
         def label():
-            return self.pick(*LABELS, "x", "x", "msg", "level", "pod", "na_extracted", "__error__", "w79_20")
+            return self.pick(*LABELS, "x", "x", "msg", "level", "pod", "na_extracted", "__error__",
+                             "w79_20")
 
         def stage():
-            return self.pick(
-                self.parser(), self.parser(), "| json", '| json x="obj.id", few', '| json x="sa[0]"', "| logfmt",
-                '| logfmt x="na"', "| logfmt --keep-empty", '| pattern "<_>took <x> ms<_>"', "| decolorize",
-                r"| regexp `(?P<x>\d+)\.(?P<na>\d)`", '| line_format "{{.' + label() + '}} x={{.na}}"',
-                f"| label_format x={label()}", f"| drop {label()}", '| drop few="200"', f"| keep pod, few, {label()}",
-                f'| {label()} > 100 or {label()} != ""', f"| {label()} >= 500ms", '| sa = ip("10.0.0.0/16")',
-                '|> "<_>took <_>"', '|= ip("10.1.0.0/16")', self.filters().text)
+            return self.pick(self.parser(), self.parser(),
+                             "| json", '| json x="obj.id", few', '| json x="sa[0]"', "| logfmt",
+                             '| logfmt x="na"', "| logfmt --keep-empty",
+                             '| pattern "<_>took <x> ms<_>"', "| decolorize",
+                             r"| regexp `(?P<x>\d+)\.(?P<na>\d)`",
+                             '| line_format "{{.' + label() + '}} x={{.na}}"',
+                             f"| label_format x={label()}", f"| drop {label()}", '| drop few="200"',
+                             f"| keep pod, few, {label()}", f'| {label()} > 100 or {label()} != ""',
+                             f"| {label()} >= 500ms", '| sa = ip("10.0.0.0/16")',
+                             '|> "<_>took <_>"', '|= ip("10.1.0.0/16")', self.filters().text)
 
         def labels_of(series):
-            return sorted(pair for pair in series.get("metric", series.get("stream")).items() if pair[0] != "stream")
+            return sorted(pair for pair in series.get("metric", series.get("stream")).items()
+                          if pair[0] != "stream")
 
         def digest(result):
-            return sorted((labels_of(series), str(at)[:13], value) for series in result for at, value in series["values"])
+            return sorted((labels_of(series), str(at)[:13], value) for series in result
+                          for at, value in series["values"])
 
         stages = " ".join(stage() for _ in range(self.rng.randint(1, 4)))
         window = f"LINES {self.pick(NO_ERROR, '| drop __error__, __error_details__')} [30m]"
         query = self.pick("LINES", f"sum by ({label()}, pod) (count_over_time({window}))",
-                          f"count(sum without (stream, i, msg) (rate({window})))", f"sum(bytes_over_time({window}))",
+                          f"count(sum without (stream, i, msg) (rate({window})))",
+                          f"sum(bytes_over_time({window}))",
                           f"max_over_time(LINES | unwrap {label()} {NO_ERROR} [30m]) by (few)")
-        more = {"limit": 30} if query == "LINES" else {"start": START, "end": START + SPAN, "step": 1800}
+        more = {"limit": 30} if query == "LINES" else {"start": START, "end": START + SPAN,
+                                                       "step": 1800}
         return self.filters(), lambda term, records: [
-            Request("logql", {"query": query.replace("LINES", f"SELECTOR {stages} {term.text}")} | more, digest)]
+            Request("logql", {"query": query.replace("LINES", f"SELECTOR {stages} {term.text}")}
+                    | more, digest)]

@@ -24,7 +24,8 @@ def seconds(text):
     if not re.fullmatch(r"(\d+(\.\d+)?(ms|s|m|d))+", text, re.ASCII):
         return None
     units = {"ms": decimal.Decimal("0.001"), "s": 1, "m": 60, "d": 86400}
-    return sum(decimal.Decimal(n) * units[unit] for n, unit in re.findall(r"([\d.]+)(ms|s|m|d)", text))
+    return sum(decimal.Decimal(n) * units[unit]
+               for n, unit in re.findall(r"([\d.]+)(ms|s|m|d)", text))
 
 
 def normalize(text, folds):
@@ -35,7 +36,8 @@ def normalize(text, folds):
 @functools.cache
 def forms_of(text, folds):
     before, quote, rest = text.partition('"')
-    decoded = re.sub(r'(\\u[0-9a-f]{4})+|\\["\\/bfnrt]', lambda escape: json.loads(f'"{escape[0]}"'), rest)
+    decoded = re.sub(r'(\\u[0-9a-f]{4})+|\\["\\/bfnrt]',
+                     lambda escape: json.loads(f'"{escape[0]}"'), rest)
     return {normalize(text, folds), normalize(before + quote + decoded, folds)}
 
 
@@ -54,7 +56,8 @@ def word_test(word):
 def regex(pattern, smart_case=False):
     """Compiles a pattern with the meaning that it has in RE2."""
     flags = re.IGNORECASE if smart_case and pattern == pattern.lower() else 0
-    return re.compile(pattern.replace("$", r"\Z").replace(r"\d", "[0-9]").replace(r"\b", r"(?a:\b)"), flags)
+    return re.compile(
+        pattern.replace("$", r"\Z").replace(r"\d", "[0-9]").replace(r"\b", r"(?a:\b)"), flags)
 
 
 def sort_key(text, descending):
@@ -76,7 +79,8 @@ class Near:
     def __eq__(self, other):
         if other is None:
             return False
-        return not math.isfinite(self.value + self.distance) or abs(float(other) - self.value) <= self.distance
+        return not math.isfinite(self.value
+                                 + self.distance) or abs(float(other) - self.value) <= self.distance
 
     def __repr__(self):
         return f"~{self.value}"
@@ -85,7 +89,8 @@ class Near:
 def aggregate(function, name, records):
     if not name:
         return len(records)
-    values = [record.first(name) for record in sorted(records, key=lambda record: record.ms) if name in record.values]
+    values = [record.first(name)
+              for record in sorted(records, key=lambda record: record.ms) if name in record.values]
     if function in ("count", "count_uniq"):
         return len(values if function == "count" else set(values))
     if function in ("first", "last"):

@@ -17,14 +17,16 @@ class Raw(str):
     """A JSON number or literal, as it is written."""
 
 
-WORDS = ("timeout Timeout TIMEOUT refused time out web1 web1.example.com user_7 a-b ssh2 v1.2.3 straße "
-         "STRASSE café cafe\u0301 cafe заказ Заказ 订单88412支付失败 ＡＢＣ１ abc1 🙂ok é12345 10.0.0.7 "
-         "10.0.0.70:8080 07:23:15.123456 2026-01-02T03:04:05Z /api/v2/items/17 (retry) 100% <b>").split()
-ESCAPED = ['say "hi" now', "C:\\temp\\new", "line1\nrefused", "tab\there", "a\\", "\x01ctl", " lead",
-           "trail ", "", "a,b", "a|b"]
-ODD_NUMBERS = ("0 -0 -1 1.0 1.50 1.5 0.1 0.10 -0.5 1e3 1E3 1.5e-3 1.23450e7 1e-100 1000 0.00001 100000 "
-               "120000.0 4294967296 9007199254740992 9007199254740993 9223372036854775807 "
-               "-9223372036854775808 18446744073709551616 0.30000000000000004").split()
+WORDS = (
+    "timeout Timeout TIMEOUT refused time out web1 web1.example.com user_7 a-b ssh2 v1.2.3 straße "
+    "STRASSE café cafe\u0301 cafe заказ Заказ 订单88412支付失败 ＡＢＣ１ abc1 🙂ok é12345 10.0.0.7 "
+    "10.0.0.70:8080 07:23:15.123456 2026-01-02T03:04:05Z /api/v2/items/17 (retry) 100% <b>").split()
+ESCAPED = ['say "hi" now', "C:\\temp\\new", "line1\nrefused", "tab\there", "a\\", "\x01ctl",
+           " lead", "trail ", "", "a,b", "a|b"]
+ODD_NUMBERS = (
+    "0 -0 -1 1.0 1.50 1.5 0.1 0.10 -0.5 1e3 1E3 1.5e-3 1.23450e7 1e-100 1000 0.00001 100000 "
+    "120000.0 4294967296 9007199254740992 9007199254740993 9223372036854775807 "
+    "-9223372036854775808 18446744073709551616 0.30000000000000004").split()
 NUMBER_LIKE = "007 00 0.50 -007 +5 1,000 0x1F 12ms 1.2.3 - 1-2 12:30 NaN Inf 1e- 500 ５ 1_0".split()
 
 # The kinds of values, each with its generator.
@@ -46,12 +48,15 @@ KINDS = NUMERIC_KINDS | {
     "word": lambda rng: rng.choice(WORDS),
     "escaped": lambda rng: rng.choice(ESCAPED) + rng.choice(["", str(rng.randrange(10**6))]),
     # With an e, it could be a number that overflows.
-    "hex": lambda rng: re.sub("[eE]", "f", f"{rng.getrandbits(rng.choice([20, 64])):08{rng.choice('xxX')}}"),
+    "hex": lambda rng: re.sub("[eE]", "f",
+                              f"{rng.getrandbits(rng.choice([20, 64])):08{rng.choice('xxX')}}"),
     "uuid": lambda rng: "-".join(f"{rng.getrandbits(4 * n):0{n}x}" for n in (8, 4, 4, 4, 12)),
     "address": lambda rng: f"10.{rng.randrange(3)}.{rng.randrange(20)}.{rng.randrange(256)}",
-    "path": lambda rng: f"/api/v{rng.randrange(3)}/{rng.choice(['cart', 'Users'])}/{rng.randrange(10**6)}",
+    "path": lambda rng:
+    f"/api/v{rng.randrange(3)}/{rng.choice(['cart', 'Users'])}/{rng.randrange(10**6)}",
     "literal": lambda rng: Raw(rng.choice(["true", "false", "null"])),
-    "array": lambda rng: [KINDS[rng.choice(["status", "word", "price"])](rng) for _ in range(rng.randrange(4))],
+    "array": lambda rng: [KINDS[rng.choice(["status", "word", "price"])](rng)
+                          for _ in range(rng.randrange(4))],
 }
 
 
@@ -67,10 +72,12 @@ class Event:
 
     def to_json(self, value):
         if isinstance(value, dict):
-            return "{" + ",".join(f'"{name}":{self.to_json(each)}' for name, each in value.items()) + "}"
+            return "{" + ",".join(f'"{name}":{self.to_json(each)}'
+                                  for name, each in value.items()) + "}"
         if isinstance(value, list):
             return "[" + ",".join(map(self.to_json, value)) + "]"
-        return value if isinstance(value, Raw) else json.dumps(value, ensure_ascii=self.escapes_unicode)
+        return value if isinstance(value,
+                                   Raw) else json.dumps(value, ensure_ascii=self.escapes_unicode)
 
     def to_text(self, value):
         return value if isinstance(value, str) else self.to_json(value)
@@ -79,10 +86,12 @@ class Event:
 def generate(rng, number, count):
     """Returns the events of the data set with this number, in the order of their arrival.
 
-    Some sets are regular, because the fast paths need that. Set 4 has more names than a file has columns.
+    Some sets are regular, because the fast paths need that. Set 4 has more names than a file has
+    columns.
     """
     disorder = [0, 0.3, 0.01][number % 3]
-    kinds = {name: rng.choice(list(NUMERIC_KINDS if name in NUMERIC_NAMES else KINDS)) for name in NAMES}
+    kinds = {name: rng.choice(list(NUMERIC_KINDS if name in NUMERIC_NAMES else KINDS))
+             for name in NAMES}
     kinds["few"] = rng.choice(["status", "word", "like", "odd"])
 
     def usually(usual, others):
@@ -105,11 +114,12 @@ def generate(rng, number, count):
             for key in path:
                 inner = inner.setdefault(key, {})
             inner[last] = value(name)
-        message = rng.choice([f"request took {value('na')} ms for {value('sa')}", "request", "request done",
-                              f"call {rng.choice(WORDS)} {rng.choice(WORDS)}",
+        message = rng.choice([f"request took {value('na')} ms for {value('sa')}", "request",
+                              "request done", f"call {rng.choice(WORDS)} {rng.choice(WORDS)}",
                               f"sent {value('sb')} to {KINDS['address'](rng)}"])
         name = usually("msg", ["message", "event", "log", "@m"])
-        events.append(Event(i, START_MS + ms, rng.choice(LEVELS), name, message, members, number % 2 == 1))
+        events.append(Event(i, START_MS + ms, rng.choice(LEVELS), name, message, members,
+                            number % 2 == 1))
     return events
 
 
@@ -150,12 +160,14 @@ class Record:
         whole = {event.message_name: event.message} | event.members
         if form == "fields":
             self.line = event.message
-            self.sent = event.to_json({"time": rfc3339(self.ms), "level": self.level, "pod": self.pod} | whole)
+            self.sent = event.to_json(
+                {"time": rfc3339(self.ms), "level": self.level, "pod": self.pod} | whole)
             self.texts = [self.line, self.pod, *map(event.to_text, event.members.values())]
         else:
             self.sent = self.line = event.to_json(whole) if form == "json" else " ".join(pairs)
             self.texts = [self.line, self.pod, SERVICE]
-        self.texts += [text for texts in [[event.message], *self.values.values()] for text in texts if "\\" in text]
+        self.texts += [text for texts in [[event.message], *self.values.values()]
+                       for text in texts if "\\" in text]
 
     def first(self, name):
         return self.values.get(name, [None])[0]
