@@ -204,8 +204,8 @@ class TestConsole:
         page.expect_text("Room for records")
         one = {"node": 1, "group_count": 8, "disk_free_bytes": 100}
         limited = one | {"disk_limit": {"limit_bytes": 50, "used_bytes": 20}}
-        for nodes, room in (3 * [one], 100), (6 * [one | {"group_count": 4}],
-                                              200), ([one, limited], 30):
+        for nodes, room in [(3 * [one], 100), (6 * [one | {"group_count": 4}], 200),
+                            ([one, limited], 30)]:
             assert page.run("import('./ui/views/cluster.js')"
                             f".then(view => view.roomForRecords({json.dumps(nodes)}, 8).room)") == \
                 room

@@ -24,8 +24,8 @@ from tests.server.http.differential.records import (SERVICE, SPAN_MS, START_MS, 
                                                     rfc3339)
 
 SEED = int(os.environ.get("LIGNUM_SEED", 1))
-SETS, EVENTS, QUESTIONS = (6, 1000,
-                           600) if os.environ.get("LIGNUM_STRESS") == "full" else (2, 360, 100)
+IS_FULL = os.environ.get("LIGNUM_STRESS") == "full"
+SETS, EVENTS, QUESTIONS = (6, 1000, 600) if IS_FULL else (2, 360, 100)
 BATCH_RECORDS = 40
 FORMS = ["fields", "json", "logfmt"]
 REFUSED = "status 400"

@@ -21,8 +21,8 @@ pytestmark = pytest.mark.needs(CHROMIUM)
 ERROR = {"level": "error", "msg": "request failed", "time": "2026-12-01T10:00:00Z",
          "request_id": "7f3a91c2",
          "exception.stacktrace": "Traceback\n" + 40 * "  in f\n" + "KeyError: 'id'"}
-DONE = {"level": "info",
-        "msg": "request done", "time": "2026-12-01T10:00:01Z", "request_id": "0b1c22d9"}
+DONE = {"level": "info", "msg": "request done", "time": "2026-12-01T10:00:01Z",
+        "request_id": "0b1c22d9"}
 PAST = "&since=2026-12-01T09:00:00Z&until=2026-12-01T11:00:00Z"
 
 # What the page is opened with, and patterns for the text that it shows or does not show.
