@@ -40,22 +40,6 @@ function(lignum_python_test name)
   endif()
   set(command -m pytest --programs=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${tests} ${ARG_ARGS})
 
-  # BEGIN of the support for files that do not use pytest yet.
-  file(STRINGS ${file} uses_pytest REGEX "^(def test_|class Test)")
-  file(STRINGS ${file} changes_path REGEX "^sys.path")
-  if(changes_path OR NOT uses_pytest)
-    set(command ${file} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${ARG_SELECT} ${ARG_ARGS})
-    if(name STREQUAL systemd_units)
-      set(command ${file})
-    elseif(name STREQUAL upgrade)
-      list(APPEND command ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --new-logd logd_next)
-    endif()
-    set(path . tests/e2e tests/e2e/alerts tests/e2e/backup tests/e2e/security tests/server/http)
-    list(JOIN path ":${PROJECT_SOURCE_DIR}/" path)
-    list(APPEND ARG_ENVIRONMENT PYTHONPATH=${path})
-  endif()
-  # END of that support.
-
   # The environment is part of the command, because `./dev stress` runs the commands itself. Other
   # plugins of pytest that happen to be installed would only slow down its start.
   add_test(NAME ${name} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
