@@ -787,12 +787,16 @@ BlockStages::BlockStages(std::span<const LokiStage> stages, Output output,
   if (!output_.without) {
     for (const std::string& label : output_.labels) use(label, stages.size());
   }
+  slots_key_ = slots_key();
+}
+
+std::string BlockStages::slots_key() const {
   query::StateWriter key;
   key.text(output_.without && keep_until_ == 0 ? "all labels" : "labels");
   key.count(paths_.size());
   for (const std::string_view path : paths_) key.text(path);
   for (const auto& [label, stage] : uses_) key.text(label);
-  slots_key_ = key.result();
+  return std::string(key.result());
 }
 
 bool BlockStages::uses_label_of(std::string_view field) const {

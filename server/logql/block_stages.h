@@ -67,6 +67,8 @@ class BlockStages {
   [[nodiscard]] bool uses_label_of(std::string_view field) const;
   // False if a Pass does the same whether or not its layout has a slot of this name.
   [[nodiscard]] bool needs_slot(std::string_view name) const;
+  // Returns a text that is equal for two queries only if needs_slot() is.
+  [[nodiscard]] std::string slots_key() const;
 
   const std::span<const LokiStage> stages_;
   const Output output_;

@@ -180,11 +180,7 @@ std::size_t DictionaryBuilder::shapes_bytes_max() const {
   return (version_ == FileVersion::k1 ? 4 : 7) * eighth;
 }
 
-std::optional<std::uint32_t> DictionaryBuilder::add_shape() {
-  const std::size_t bytes_max = shapes_bytes_max();
-  if (shapes_bytes_ + signature_bytes_ > bytes_max) return std::nullopt;
-  std::vector<Slot> slots;
-  std::string suffix;
+bool DictionaryBuilder::describe_slots(std::vector<Slot>& slots, std::string& suffix) {
   bool is_described = true;
   for (const SlotView& slot : slots_) {
     std::optional<std::string> text =
@@ -201,7 +197,15 @@ std::optional<std::uint32_t> DictionaryBuilder::add_shape() {
           {.kind = slot.kind, .name = std::string(slot.name), .text = *std::move(text)});
     }
   }
-  if (!is_described) return std::nullopt;
+  return is_described;
+}
+
+std::optional<std::uint32_t> DictionaryBuilder::add_shape() {
+  const std::size_t bytes_max = shapes_bytes_max();
+  if (shapes_bytes_ + signature_bytes_ > bytes_max) return std::nullopt;
+  std::vector<Slot> slots;
+  std::string suffix;
+  if (!describe_slots(slots, suffix)) return std::nullopt;
   // Only the writer has the signatures, but they are larger than the shapes of version 2. They
   // count half, because FileBuilder reckons with several copies of what is counted here.
   const bool shares_slots = version_ != FileVersion::k1;

@@ -101,9 +101,11 @@ class DictionaryBuilder {
                    std::vector<std::string_view>& values);
   // Appends to slots_ and signature_. `detail` is what identifies the slot besides its name.
   void add_slot(const SlotView& slot, std::string_view detail = {});
-  // Adds the shape of the last scan(). Returns nothing if it is too large, or if add_members()
-  // fails. The fields for which that fails are added to whole_fields_.
+  // Adds the shape of the last scan(). Returns nothing if it is too large, or not described.
   [[nodiscard]] std::optional<std::uint32_t> add_shape();
+  // Computes the slots of that shape, and the text after the last one. Returns false if
+  // add_members() fails. The fields for which it fails are added to whole_fields_.
+  [[nodiscard]] bool describe_slots(std::vector<Slot>& slots, std::string& suffix);
   [[nodiscard]] std::size_t shapes_bytes_max() const;
   // Appends the members of a split slot, and returns the text after their last value. Returns
   // nothing if they cannot be described, or if a field would get too many columns.

@@ -223,7 +223,8 @@ class BlockFilter::Leaf {
       if (!file.text_columns.contains(column) || !is_possible(terms_.possible_in(chunk))) continue;
       if (!is_possible(0)) TRY(terms_.narrow(chunk));
       if (is_possible(terms_.possible_in(chunk)))
-        TRY(search(values_.locate_column(rows_, column, &text_reading)));
+        TRY(search(values_.locate_column(rows_, column,
+                                         [](const Slot& slot) { return text_reading(slot); })));
     }
     for (const auto& [name, object] : file.objects) {
       TRY(query::check_work(object.columns.size()));

@@ -362,6 +362,7 @@ TermSet TermMatcher::possible_in(const VariableList& list) const {
 std::vector<TermSet> TermMatcher::terms_in(const VariableList& list, bool is_escaped) const {
   std::vector<TermSet> sets;
   const auto add = [&](std::size_t entry, TermSet found) {
+    if (found == 0) return;
     sets.resize(list.entry_count());
     sets[entry] |= found;
   };
@@ -372,13 +373,12 @@ std::vector<TermSet> TermMatcher::terms_in(const VariableList& list, bool is_esc
     for (std::size_t i = 0; i < list.entry_count(); ++i) {
       const auto entry = std::string_view(text).substr(starts[i], starts[i + 1] - starts[i] - 1);
       // In \u0026user_id, the variable has the beginning of a name.
-      const TermSet found =
-          is_escaped ? terms_in_text('\\' + std::string(entry)) | names_ : terms_in_value(entry);
-      if (found != 0) add(i, found);
+      add(i,
+          is_escaped ? terms_in_text('\\' + std::string(entry)) | names_ : terms_in_value(entry));
     }
     return sets;
   }
-  for (char& c : text) c = ascii_lower(c);
+  std::ranges::transform(text, text.begin(), ascii_lower);
   const std::string_view lowercase = text;
   for (std::size_t i = 0; i < terms_.size() && query::may_continue(lowercase.size()); ++i) {
     if ((possible >> i & 1U) == 0) continue;

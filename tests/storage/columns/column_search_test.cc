@@ -202,34 +202,38 @@ TEST(ColumnSearch, LabelIsOnlyTheFirstOfSeveralMembers) {
 }
 
 // The other random records repeat too little to be counted.
+PlainSegment repetitive_segment(Random& random) {
+  const auto pick = [&](const std::vector<std::string>& choices) {
+    return choices[random.below(choices.size())];
+  };
+  SegmentBuilder builder;
+  for (std::uint32_t shard = 0; shard < 3; ++shard) {
+    std::vector<TestRecord> kinds(1 + random.below(2));
+    for (TestRecord& kind : kinds) {
+      kind.value = pick({"", "", "a=2", R"({"a":"1"})", R"({"a":2})", R"({"a":{"b":1}})"});
+      for (std::size_t left = random.below(3); left > 0; --left) {
+        kind.headers.push_back({.key = pick({"a", "a", "a.b", "a_b", "level"}),
+                                .value = pick({"1", "2", "[1]", R"({"b":2})", R"({"b":null})"})});
+      }
+    }
+    std::vector<TestRecord> records(70);
+    const bool has_many_shapes = random.chance(1, 2);
+    for (TestRecord& record : records) {
+      record = kinds[random.below(kinds.size())];
+      if (has_many_shapes)
+        record.headers.push_back({.key = fmt::format("x{}", random.below(20)), .value = ""});
+    }
+    builder.add_records(shard_number(shard), records);
+  }
+  return builder.seal();
+}
+
 TEST(ColumnSearch, PrecomputedCountsAgreeWithTheMatcher) {
   std::size_t blocks_opened = 0;
   std::size_t searches = 0;
   for (std::uint64_t seed = 1; seed <= (full_stress() ? 1500 : (kSanitized ? 5 : 60)); ++seed) {
     Random random(seed);
-    const auto pick = [&](const std::vector<std::string>& choices) {
-      return choices[random.below(choices.size())];
-    };
-    SegmentBuilder builder;
-    for (std::uint32_t shard = 0; shard < 3; ++shard) {
-      std::vector<TestRecord> kinds(1 + random.below(2));
-      for (TestRecord& kind : kinds) {
-        kind.value = pick({"", "", "a=2", R"({"a":"1"})", R"({"a":2})", R"({"a":{"b":1}})"});
-        for (std::size_t left = random.below(3); left > 0; --left) {
-          kind.headers.push_back({.key = pick({"a", "a", "a.b", "a_b", "level"}),
-                                  .value = pick({"1", "2", "[1]", R"({"b":2})", R"({"b":null})"})});
-        }
-      }
-      std::vector<TestRecord> records(70);
-      const bool has_many_shapes = random.chance(1, 2);
-      for (TestRecord& record : records) {
-        record = kinds[random.below(kinds.size())];
-        if (has_many_shapes)
-          record.headers.push_back({.key = fmt::format("x{}", random.below(20)), .value = ""});
-      }
-      builder.add_records(shard_number(shard), records);
-    }
-    const PlainSegment segment = builder.seal();
+    const PlainSegment segment = repetitive_segment(random);
     ColumnWriterOptions options = fixture::random_options(random);
     options.shared_block_bytes = 0;
     SearchOracle oracle(segment, must(open_bytes(convert(segment, options))));
@@ -309,7 +313,7 @@ TEST_F(SearchOfIrregularRecords, SplitsEveryLineAndObject) {
 
 TEST_F(SearchOfIrregularRecords, ReadsNeitherTheIdsNorWholeRecords) {
   // The traces and the hashes alone have 24 bytes for each of the 8,000 records.
-  constexpr std::uint64_t kIdBytes = 24 * 8000;
+  constexpr std::uint64_t kIdBytes = std::uint64_t{24} * 8000;
   for (const auto& [query, matches] : std::vector<std::pair<std::string, std::size_t>>{
            {"http.ms<1", 9},
            {"_label.http_ms=0", 4},
