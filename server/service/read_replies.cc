@@ -34,7 +34,6 @@
 #include "server/group/meta/meta_group.h"  // IWYU pragma: keep
 #include "server/group/requests.h"
 #include "server/group/router.h"
-#include "server/group/tier_cache.h"
 #include "server/group/tier_usage.h"
 #include "server/service/call.h"
 #include "server/service/dispatch.h"

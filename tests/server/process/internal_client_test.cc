@@ -13,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "server/group/metadata_cache.h"
 #include "server/group/node_resources.h"
 #include "server/group/router.h"
 #include "server/service/dispatch.h"
