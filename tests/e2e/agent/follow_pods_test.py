@@ -26,8 +26,8 @@ class Pods(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):  # noqa: N802
         api, query = self.server, dict(urllib.parse.parse_qsl(self.path.partition("?")[2]))
-        allowed = self.headers[
-            "Authorization"] == "Bearer secret" and "spec.nodeName=host-1" in query["fieldSelector"]
+        allowed = (self.headers["Authorization"] == "Bearer secret"
+                   and "spec.nodeName=host-1" in query["fieldSelector"])
         is_up = allowed and not api.is_down
         api.resumed = getattr(api, "resumed", False) or query["resourceVersion"] != "0"
         self.send_response(200 if is_up else 503)
@@ -39,8 +39,8 @@ class Pods(http.server.BaseHTTPRequestHandler):
         if api.error:
             return self.reply({"type": "ERROR",
                                "object": {"kind": "Status", "message": api.error, "code": 500}})
-        version, end = int(query["resourceVersion"]), time.monotonic() + min(
-            int(query["timeoutSeconds"]), 2)
+        version = int(query["resourceVersion"])
+        end = time.monotonic() + min(int(query["timeoutSeconds"]), 2)
         if version == 0:
             events = list(api.events)
             version = len(events)
@@ -121,8 +121,8 @@ class Agent:
 
     def await_lines(self, *lines):
         wait_until(lambda: self.records().keys() >= set(lines), f"{lines} arrive")
-        assert sorted(self.node.logctl("read", self.stream + "-shop", "-o",
-                                       "cat").splitlines()) == sorted(lines)
+        stored = self.node.logctl("read", self.stream + "-shop", "-o", "cat")
+        assert sorted(stored.splitlines()) == sorted(lines)
 
     def await_message(self, text):
         wait_until(lambda: text in (self.root / "errors").read_text(), f"the agent prints {text!r}")
@@ -137,8 +137,8 @@ class Agent:
     def await_metrics(self, **wanted):
         def found():
             return dict(re.findall(r"^lignum_agent_(\w+)\S* (\d+)$", self.get("/metrics"), re.M))
-        wait_until(lambda: found().items() >= {name: str(value) for name,
-                                               value in wanted.items()}.items(), wanted)
+        texts = {name: str(value) for name, value in wanted.items()}
+        wait_until(lambda: found().items() >= texts.items(), wanted)
 
 
 @pytest.fixture
@@ -148,8 +148,8 @@ def agent(cluster, node, stream, api):
 
 def test_records_have_the_workload_service_image_and_labels(node, root, api, agent):
     put(api, "web-5d9c-x", owner=("ReplicaSet", "web-5d9c"),
-             labels={"pod-template-hash": "5d9c", "app.kubernetes.io/name": "checkout",
-                     "app": "old", "pod": "forged"})
+        labels={"pod-template-hash": "5d9c", "app.kubernetes.io/name": "checkout",
+                "app": "old", "pod": "forged"})
     put(api, "db-0", owner=("StatefulSet", "db"), labels={"app": "postgres"})
     put(api, "cron", owner=("Job", "report-29985720"))
     put(api, "job", owner=("Job", "migrate-20270104"),
@@ -183,8 +183,8 @@ def test_records_have_the_workload_service_image_and_labels(node, root, api, age
 
     def loki(path, query):
         return node.get(f"/loki/api/v1/{path}", query=query, **ALWAYS)["data"]
-    assert len(loki("query_range",
-                    '{service_name="postgres", label_app="postgres"}')["result"]) == 2
+    postgres = '{service_name="postgres", label_app="postgres"}'
+    assert len(loki("query_range", postgres)["result"]) == 2
     checkout = '{service_name="checkout"}'
     for names in loki("labels", checkout), loki("series", checkout)[0]:
         assert "label_app_kubernetes_io_name" in names

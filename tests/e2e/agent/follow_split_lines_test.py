@@ -33,9 +33,10 @@ class Container:
         time = f"2026-01-05T08:00:00.{next(self.numbers):06}Z"
         if self.is_docker:
             entry = json.dumps({"log": part, "stream": output, "time": time}) + "\n"
+        elif part.endswith("\n"):
+            entry = f"{time} {output} F {part}"
         else:
-            entry = f"{time} {output} F {part}" if part.endswith(
-                "\n") else f"{time} {output} P {part}\n"
+            entry = f"{time} {output} P {part}\n"
         with self.log.open("a") as log:
             log.write(entry)
 

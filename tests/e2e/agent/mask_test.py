@@ -33,8 +33,8 @@ def follow(node, root, *words):
 
 
 def test_append_masks_records_warnings_and_the_copy_of_its_input(node, stream):
-    done = node.run_logctl("append", stream, "--create", "--json", "--tee", *MASK, "--mask",
-                           r"sk-\w+",
+    done = node.run_logctl("append", stream, "--create", "--json", "--tee", *MASK,
+                           "--mask", r"sk-\w+",
                            stdin='{"msg":"sk-hunter2 ok","level":"password=hunter2"}\n'
                                  '{"user":{"password":"hunter 2"}}\n'
                                  '{"password":"hunter2","cut\n')
@@ -103,8 +103,8 @@ def test_follow_masks_journal_messages_and_fields(node, root, stream):
                r'MESSAGE={"msg":"password\u003dhunter2"}',
                "PASSWORD=hunter2"]
     export = "".join(f"__REALTIME_TIMESTAMP={1_700_000_000_000_000 + i}\n__MONOTONIC_TIMESTAMP=5\n"
-                     f"_BOOT_ID={'0123456789abcdef' * 2}\n{entry}\n\n" for i,
-                     entry in enumerate(entries))
+                     f"_BOOT_ID={'0123456789abcdef' * 2}\n{entry}\n\n"
+                     for i, entry in enumerate(entries))
     (root / "journal").mkdir()
     output_of(run(JOURNAL_WRITER, f"--output={root}/journal/system.journal", "-", stdin=export))
     follow(node, root, "--journal-dir", root / "journal", "--json", "--all-fields", stream)

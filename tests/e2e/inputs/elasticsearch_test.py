@@ -117,14 +117,12 @@ class TestBulk:
 
     def test_repeated_request_is_stored_once_only_if_it_must_be_a_retry(self, node):
         with_id = b'{"create":{"_index":"id","_id":"7"}}\n{"message":"a"}\n'
-        for stream, body, stored in [("fine", bulk_of(*[("fine", {"@timestamp": time})
-                                                        for time in (TIME, TIME, LATER)]), 3),
-                                     ("burst", bulk_of(*[("burst", {"@timestamp": TIME})] * 2), 4),
-                                     ("id", with_id, 1),
-                                     ("coarse", bulk_of((
-                                             "coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
-                                     ("untimed", bulk_of(("untimed", {"@timestamp": TIME}),
-                                                         ("untimed", {})), 4)]:
+        for stream, body, stored in [
+                ("fine", bulk_of(*[("fine", {"@timestamp": at}) for at in (TIME, TIME, LATER)]), 3),
+                ("burst", bulk_of(*[("burst", {"@timestamp": TIME})] * 2), 4),
+                ("id", with_id, 1),
+                ("coarse", bulk_of(("coarse", {"@timestamp": "2026-12-19T10:00:00Z"})), 2),
+                ("untimed", bulk_of(("untimed", {"@timestamp": TIME}), ("untimed", {})), 4)]:
             statuses = set(statuses_of(node, body) + statuses_of(node, body))
             assert statuses <= ({201, 409} if stream == "id" else {201})
             assert count_of(node, stream) == stored, stream
@@ -304,8 +302,8 @@ class TestBulk:
     def test_stream_template_uses_tenant_fields_and_default_stream(self, node):
         headers = {"X-Lignum-Stream": "t.{tenant}.{stream}.{k8s.pod.ns}", "X-Scope-OrgID": "acme"}
         for name, (path, content_type, encode) in PUSH_FORMATS.items():
-            assert call(node, path, encode([(name, 0, "x")]), content_type | headers).status in (
-                200, 204)
+            reply = call(node, path, encode([(name, 0, "x")]), content_type | headers)
+            assert reply.status in (200, 204)
             assert count_of(node, f"t.acme.{name}.unknown") == 1
         body = bulk_of(("es", {"k8s": {"pod": {"ns": "a/b"}}}), ("es", {"k8s.pod.ns": "c" * 100}))
         assert statuses_of(node, body, headers=headers) == [201, 201]
@@ -385,11 +383,12 @@ class TestBulk:
             {"app": "twice", "a": "2", "service_name": "twice"}]
 
     def test_label_level_takes_precedence(self, node):
-        streams = [{"stream": {"app": "stated", **labels}, "values": [["0", "x", metadata]]}
-                   for labels, metadata in (
+        cases = [
             ({"level": "info"}, {"detected_level": "warn"}), ({"level": "info"}, {"level": "warn"}),
             ({"detected_level": "warn", "level": "info"}, {}),
-            ({}, {"detected_level": "warn", "level": "info"}))]
+            ({}, {"detected_level": "warn", "level": "info"})]
+        streams = [{"stream": {"app": "stated", **labels}, "values": [["0", "x", metadata]]}
+                   for labels, metadata in cases]
         call(node, "/loki/api/v1/push", {"streams": streams})
         assert logql_count(node, '{app="stated", level="info"} | detected_level_extracted="warn" '
                                  'or level_extracted="warn"') == 4

@@ -549,8 +549,8 @@ class TestCluster:
         node.stop()
         rule(nodes[0], "missed", "missed", MASK)
         node.start()
-        wait_until(lambda: node.call("/v1/streams/missed/records", "password=hunter2").status
-                   == 200, "a write")
+        path = "/v1/streams/missed/records"
+        wait_until(lambda: node.call(path, "password=hunter2").status == 200, "a write")
         assert set(messages_in(nodes[0], "missed")) == {"password=***"}
 
     def test_3_isolated_node_refuses_writes(self, cluster, nodes):

@@ -41,10 +41,8 @@ LAYOUTS = [
     (HTTPLOG + '"{method} https://shop:8443{path}?{query} HTTP/2.0" 0/0/0/0/0 shop/TLSv1.3/AES',
      HAPROXY),
     (ENVOY + 'UF,URX 0 {bytes} 3 - "{client_ip},10.0.0.1" "{agent}" "5ecb" "shop" "-"', {}),
-    (ENVOY
-     + '- via_upstream - "-" 0 {bytes} 3 2 "6.6.6.6" "{agent}" "5ecb" "shop" '
-       '"10.1.0.7:80" inbound|80|| '
-     "127.0.0.6:1 10.1.0.7:80 {peer}:4711 - default", {}),
+    (ENVOY + '- via_upstream - "-" 0 {bytes} 3 2 "6.6.6.6" "{agent}" "5ecb" "shop" '
+     '"10.1.0.7:80" inbound|80|| 127.0.0.6:1 10.1.0.7:80 {peer}:4711 - default', {}),
 ]
 HEADERS = ["", "{local:%b %e %T} web1 nginx: ", "<134>{local:%b %e %T} haproxy[7]: ",
            "{local:%FT%T%z} lb web[7]: ", "<134>1 {local:%FT%T%z} - web 7 - - ", "web-1  | "]
@@ -115,8 +113,8 @@ def test_generated_requests_agree_in_all_layouts_and_in_column_files(node):
         assert {row["value"]: row["records"] for row in rows} == expected
         del expected["***"]  # a wildcard in a query
         for value, count in expected.items():
-            assert int(node.logctl("count", "web", f'{name}="{value}"' if value
-                                   else f"NOT {name}:*")) == count
+            query = f'{name}="{value}"' if value else f"NOT {name}:*"
+            assert int(node.logctl("count", "web", query)) == count
 
 
 def test_truncated_or_unescaped_line_has_no_wrong_field(node):
@@ -148,8 +146,8 @@ def test_recorded_lines(node):
     samples = [json.loads(line) for line in RECORDED.read_text().splitlines()]
     for number, tz in enumerate({sample["tz"] for sample in samples}):
         part = [sample for sample in samples if sample["tz"] == tz]
-        for record, sample in zip(store(node, f"recorded{number}", [each["line"] for each in part],
-                                        tz), part):
+        records = store(node, f"recorded{number}", [each["line"] for each in part], tz)
+        for record, sample in zip(records, part):
             assert {name: record["fields"].get(name) for name in sample["fields"]} == \
                 sample["fields"], sample["line"]
             assert record.get("level") == sample["level"], sample["line"]

@@ -106,8 +106,8 @@ class TestTransports:
                    "the parts")
         parts = node.records("syslog-long")[:-1]
         assert "".join(part["msg"] for part in parts) == text
-        assert [part["fields"]["partial_last"] for part in parts] == [
-            "false"] * (len(parts) - 1) + ["true"]
+        is_last = [part["fields"]["partial_last"] for part in parts]
+        assert is_last == ["false"] * (len(parts) - 1) + ["true"]
 
     def test_incomplete_message_is_stored_at_close_or_after_silence(self, node, dial):
         dial().sendall(b"<14>1 - web1 open - - - no delimiter")
@@ -246,8 +246,8 @@ class TestSenders:
     def test_idle_connections_of_one_sender_make_room_for_another(self, node, dial):
         # Several threads would admit the connections in any order.
         def decided():
-            return node.metric('connections{protocol="syslog"}') + node.metric(
-                "syslog_refused_connections_total")
+            return (node.metric('connections{protocol="syslog"}')
+                    + node.metric("syslog_refused_connections_total"))
         idle, before = [], node.metric("syslog_refused_connections_total")
         wait_until(lambda: decided() == before, "the end of earlier connections")
         for transport in ["tls"] + ["tcp"] * 50:

@@ -66,8 +66,8 @@ class TestPublishing:
         survivor.start()
         survivor.logctl("append", "app", stdin="kept\n")
         assert "--claim" in survivor.run_logctl("backups", "create", store).stderr
-        assert survivor.run_logctl("backups", "create", store, "--claim", "--yes").returncode in (
-            0, UNHEALTHY)
+        claimed = survivor.run_logctl("backups", "create", store, "--claim", "--yes")
+        assert claimed.returncode in (0, UNHEALTHY)
         offload(survivor, store)
         assert survivor.logctl("read", "app", "-o", "raw") == LINES + "kept\n"
 

@@ -82,6 +82,13 @@ def problems(node):
 
 
 class TestBucketSettings:
+    def test_bucket_without_versioning_is_a_problem(self, cluster, node, proxy):
+        cluster.callback(proxy.settings.clear)
+        wait_until(lambda: "tier_unversioned" in problems(node), "the bucket is listed")
+        proxy.settings["versioning"] = (
+            "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+        wait_until(lambda: "tier_unversioned" not in problems(node), "the problem ends")
+
     def test_expiry_rule_pauses_offloading(self, cluster, node, proxy):
         cluster.callback(proxy.settings.clear)
         proxy.settings["lifecycle"] = (
@@ -97,13 +104,6 @@ class TestBucketSettings:
         assert shard["tier"]["offloaded_records"] == shard["end_offset"] - 1
         proxy.settings.clear()
         wait_until_offloaded(node, "app")
-
-    def test_bucket_without_versioning_is_a_problem(self, cluster, node, proxy):
-        cluster.callback(proxy.settings.clear)
-        wait_until(lambda: "tier_unversioned" in problems(node), "the bucket is listed")
-        proxy.settings["versioning"] = (
-            "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-        wait_until(lambda: "tier_unversioned" not in problems(node), "the problem ends")
 
 
 class TestRestore:
