@@ -199,8 +199,8 @@ def test_files_of_the_web_ui_are_public_and_revalidated(node):
     script = node.call("/ui/app/main.js")
     assert (script.status, script.headers["Content-Type"]) == \
         (200, "text/javascript; charset=utf-8")
-    for tag, status in (script.headers["ETag"],
-                        304), ("W/" + script.headers["ETag"], 304), ('"old"', 200):
+    etag = script.headers["ETag"]
+    for tag, status in (etag, 304), ("W/" + etag, 304), ('"old"', 200):
         assert node.call("/ui/app/main.js", headers={"If-None-Match": tag}).status == status
     for path in "/ui/app/none.js", "/ui/../page.cc":
         assert node.call(path).status == 404

@@ -222,8 +222,8 @@ class TestAudit:
         return start_with_admin(class_cluster)
 
     def test_auditor_sees_who_changed_what(self, node, page):
-        auditor, reader = node.add_user("auditor", "--read",
-                                        "__audit").key, node.add_user("reader", "--read", "*").key
+        auditor = node.add_user("auditor", "--read", "__audit").key
+        reader = node.add_user("reader", "--read", "*").key
         api(node, "/v1/streams/shop", {}, "PUT")
         wait_until(lambda: "create stream shop" in str(node.records("__audit")), "the event")
         page.show("#/users?audit", auditor)

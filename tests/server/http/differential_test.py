@@ -10,7 +10,6 @@ LIGNUM_SEED selects other events and questions, and LIGNUM_STRESS=full more of t
 
 import collections
 import functools
-import json
 import os
 import random
 
@@ -136,8 +135,8 @@ class Comparison:
         self.has_rows = False
 
     def within(self, window):
-        return [record
-                for record in self.records if not window or window[0] <= record.ms < window[1]]
+        return [record for record in self.records
+                if not window or window[0] <= record.ms < window[1]]
 
     def disagreement(self, term, window):
         for request in self.requests(term, self.within(window)):
@@ -203,8 +202,8 @@ def ask_everywhere(stores, streams, test, kinds, forms=None, count=QUESTIONS):
         chosen, data_set = forms or [rng.choice(FORMS)], rng.randrange(SETS)
         records = streams[f"{chosen[0]}{data_set}"]
         term, requests = rng.choice(kinds)(LogqlQuestions(rng, records, chosen[0]))
-        window = sorted(record.ms
-                        for record in rng.sample(records, 2)) if rng.random() < 0.3 else None
+        window = (sorted(record.ms for record in rng.sample(records, 2)) if rng.random() < 0.3
+                  else None)
         places = [Place(store, f"{form}{data_set}") for form in chosen for store in stores]
         comparison = Comparison(places, requests, records)
         if comparison.disagreement(term, window):
@@ -224,9 +223,7 @@ def test_fields_lines_and_parsed_lines_answer_the_same(compare):
 
 def test_the_query_of_a_pattern_selects_its_json_lines(stores):
     for store in stores:
-        for line in store.node.logctl("read", "json1", "| patterns | limit 5", "-o",
-                                      "json").splitlines():
-            pattern = json.loads(line)
+        for pattern in store.node.logctl_json("read", "json1", "| patterns | limit 5"):
             count = store.node.logctl("read", "json1", "--query",
                                       pattern["query"] + " | stats count()", "-o", "cat")
             assert int(count) >= pattern["count"], pattern
@@ -252,8 +249,8 @@ def test_any_stages_answer_the_same_in_every_store(compare):
 # This test comes last, because erasing turns off some of the fast paths.
 def test_with_erased_records_answers_agree_with_the_oracle(compare, stores, streams):
     for records in streams.values():
-        records[:] = [record
-                      for record in records if not 100 <= record.i <= 130 and record.i % 100 != 57]
+        records[:] = [record for record in records
+                      if not 100 <= record.i <= 130 and record.i % 100 != 57]
     for store in stores:
         store.node.logctl("erase", "*", "--query", '"i":100..130 OR "i"=*57', "--yes")
     compare([Questions.ask_filter, Questions.ask_stats, LogqlQuestions.ask_metric],

@@ -300,8 +300,8 @@ def test_a_failed_read_is_neither_a_record_nor_an_empty_result(page):
 
 
 def test_a_missing_stream_among_others_is_not_an_empty_result(page):
-    for view, place in (PAST,
-                        "#nothing-text"), ("", "#rows .note"), ("&tab=patterns", "#result-status"):
+    for view, place in [(PAST, "#nothing-text"), ("", "#rows .note"),
+                        ("&tab=patterns", "#result-status")]:
         page.show(f"#streams=web,gone{view}")
         page.expect(f"/gone/.test(texts('{place}')) || texts('{place}')")
 
@@ -805,9 +805,8 @@ def test_chart_is_grouped_by_stream(page):
 
 
 def test_context_keeps_to_the_source(page):
-    append(page.node,
-           "pods", [{"msg": msg, "pod": pod} for msg, pod in
-                    [("charging", "checkout"), ("query", "search"), ("declined", "checkout")]])
+    lines = [("charging", "checkout"), ("query", "search"), ("declined", "checkout")]
+    append(page.node, "pods", [{"msg": msg, "pod": pod} for msg, pod in lines])
     page.show("#streams=pods,shop&q=declined")
     page.click("#rows .row")
     page.click("#around")
@@ -839,10 +838,10 @@ def test_computed_columns_are_plotted_but_are_no_filters(page):
 
 
 def test_a_new_error_is_the_first_pattern(page):
-    append(page.node, "trends", [
-        {"time": f"2026-12-01T10:{n:02}:00Z", "level": level, "msg": msg} for level, msg, minutes in
-        [("info", "served", range(60)), ("error", "cache miss", range(0, 60, 5)),
-         ("error", "pool is empty", [52, 58])] for n in minutes])
+    kinds = [("info", "served", range(60)), ("error", "cache miss", range(0, 60, 5)),
+             ("error", "pool is empty", [52, 58])]
+    append(page.node, "trends", [{"time": f"2026-12-01T10:{n:02}:00Z", "level": level, "msg": msg}
+                                 for level, msg, minutes in kinds for n in minutes])
     page.show(f"#streams=trends&tab=patterns{PAST}")
     page.expect_texts("#result-table td:is(.level, .text), #result-table .tag",
                       ["error", "new", "pool is empty", "info", "served", "error", "cache miss"])
@@ -861,8 +860,8 @@ def test_ranges_are_typed_moved_and_widened(page):
                 "2020-01-01T04:00:00.000Z")
     page.show("#streams=shop")
     page.click("#when")
-    for typed, shown in ("2020-02-30",
-                         "is not a time"), ("now", "must end"), ("now-90m", "Last 90m"):
+    for typed, shown in [("2020-02-30", "is not a time"), ("now", "must end"),
+                         ("now-90m", "Last 90m")]:
         page.run("$('since').select()")
         page.type(typed)
         page.press("Enter")

@@ -84,7 +84,8 @@ def partial(node, what, **parameters):
 
 
 def test_logctl_names_the_shards_and_exits_with_9(outage):
-    assert (outage.whole.stdout, outage.whole.stderr) == (f"{SHARDS}\n", "")
+    whole = outage.whole
+    assert (whole.returncode, whole.stdout, whole.stderr) == (0, f"{SHARDS}\n", "")
     failed, *others = [future.result() for future in outage.commands.values()]
     assert (failed.returncode, failed.stdout) == (5, "")
     assert re.search(f"{outage.text}.*--partial", failed.stderr)
@@ -95,8 +96,8 @@ def test_logctl_names_the_shards_and_exits_with_9(outage):
 
 def test_http_replies_end_with_the_warning(node, outage):
     mark = {"warning": outage.warning}
-    for parameters in {}, {"reverse": "true"}, {"order": "event-time"}, {"last": 20}, {
-            "limit": len(outage.lines)}:
+    for parameters in [{}, {"reverse": "true"}, {"order": "event-time"}, {"last": 20},
+                       {"limit": len(outage.lines)}]:
         *records, last = partial(node, "records", **parameters)
         assert (sorted(record["msg"] for record in records), last) == (outage.lines, mark)
     assert partial(node, "records", query="| stats count() as n") == \

@@ -95,8 +95,8 @@ class TestPipelines:
                    {"name": "count", "type": "number"}]
         assert rows_of(node, "login | stats count() by 1h, level", summary="true")[-1] == {
             "summary": {"records": 150, "step_ms": 3_600_000, "hints": [], "columns": columns}}
-        for query, hint in ("| top hots",
-                            "did you mean 'host'?"), ('| extract "?<a>" | top a', "found nothing"):
+        for query, hint in [("| top hots", "did you mean 'host'?"),
+                            ('| extract "?<a>" | top a', "found nothing")]:
             assert hint in rows_of(node, query, summary="true")[-1]["summary"]["hints"][0]
         assert "did you mean 'host'?" in rows_of(node, "hots=a | top n", route="hint")[0]["hint"]
 

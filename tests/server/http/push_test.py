@@ -64,8 +64,8 @@ def append_as(node, user, stream, text, *flags):
 def test_every_endpoint_reads_every_encoding_to_its_end(node, admin):
     expected = []
     for name, (path, headers, encode) in formats(node, "compressed").items():
-        for number, (encoding,
-                     compress) in enumerate(ENCODINGS[:1] if name == "producer" else ENCODINGS):
+        encodings = ENCODINGS[:1] if name == "producer" else ENCODINGS
+        for number, (encoding, compress) in enumerate(encodings):
             lines = [("compressed", NOW, f"{name} {number} {part}") for part in ("first", "second")]
             reply = node.call(path, compress(encode(lines)),
                               headers | {"Content-Encoding": encoding}, key=admin)
@@ -82,8 +82,8 @@ def test_corrupt_or_unknown_encoding_stores_nothing(node, admin):
             reply = node.call(path, body, {"Content-Encoding": encoding}, key=admin)
             assert reply.status == 400, (encoding, body)
     compressed = gzip.compress(text)
-    for body, message in (compressed[:-1],
-                          b"the end is missing"), (compressed + b"xyz", b"3 unexpected bytes"):
+    for body, message in [(compressed[:-1], b"the end is missing"),
+                          (compressed + b"xyz", b"3 unexpected bytes")]:
         assert message in node.call(path, body, GZIP, key=admin).body
     chunk = b"%x\r\n%b\r\n0\r\n\r\n" % (len(compressed), compressed)
     for body, headers in [(compressed, {"Content-Encoding": "br"}),

@@ -229,8 +229,8 @@ class Comparison:
                     lambda: self.logctl(command, streams, *flags, *same.values(), "-o", "json")))
 
     def check_grep(self):
-        word = self.rng.choice([word for word in WORDS if "." not in word])[
-            : self.rng.choice([3, 9])]
+        word = self.rng.choice([word for word in WORDS if "." not in word])
+        word = word[:self.rng.choice([3, 9])]
         found = self.reference.anywhere(f"-g {word}", text_matcher(word, False, False))
         self.matched = len(found.selected)
         expect(self.ask("logctl", "count", "*", {"grep": word})[0]["records"], self.matched)

@@ -40,8 +40,8 @@ def incident_logs():
     now = datetime.datetime.now(datetime.timezone.utc)
     web, checkout, postgres = [], [], []
     is_locked = False
-    for order, age in enumerate(sorted((chance.uniform(0, 890) for _ in range(1800)), reverse=True),
-                                7000):
+    ages = sorted((chance.uniform(0, 890) for _ in range(1800)), reverse=True)
+    for order, age in enumerate(ages, 7000):
         at = now - datetime.timedelta(seconds=age)
         stamp = f"{at:%F %T.%f}"[:-3]
         if age < 240 and not is_locked:
@@ -80,8 +80,8 @@ def investigate(page, output):
         time.sleep(1)  # The transitions of the style sheet must end.
         page.expect("spy.errors", [])
         box = page.run(f"document.querySelector('{top}').getBoundingClientRect().toJSON()")
-        clip = {"x": box["x"], "y": box["y"], "width": box["width"], "height": height
-                or box["height"], "scale": 1}
+        clip = {"x": box["x"], "y": box["y"], "width": box["width"],
+                "height": height or box["height"], "scale": 1}
         picture = base64.b64decode(page.call("Page.captureScreenshot", clip=clip)["data"])
         (output / f"{name}.png").write_bytes(
             subprocess.check_output(["pngquant", "--nofs", "-"], input=picture))

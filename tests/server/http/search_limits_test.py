@@ -341,8 +341,8 @@ class TestPushedStages:
         names = [random.Random(n).randbytes(1000).hex() for n in range(25)]
         selector = ",".join([f'stream=~".*{PATTERN}"'] * 40)
         # No steps, no grouping, and no derived labels.
-        stages = b"logql " + 3 * number(0) + text(f"rate({{{selector}}}[1m])") + number(
-            len(names)) + b"".join(map(text, names))
+        stages = (b"logql " + 3 * number(0) + text(f"rate({{{selector}}}[1m])")
+                  + number(len(names)) + b"".join(map(text, names)))
         stream = int(node.logctl_json("streams", "describe", "slow")[0]["id"])
         client = NativeClient(node)
         client.send(2, field(15, field(1, stream) + field(13, field(10, stages) + field(11, 2))))

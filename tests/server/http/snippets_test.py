@@ -13,10 +13,9 @@ from tests.harness import DOCS, missing, output_of, run, wait_until
 PAGE = DOCS / "clients.md"
 REFUSED = ("error", "payment refused", "42")
 # It sends one record, and would then wait for more.
-FLUENT_BIT = ["timeout",
-              "--preserve-status", "--signal=INT", "4", "fluent-bit", "-i", "dummy", "-p",
-              'dummy={"log": "payment refused", "level": "error", "amount": 42}', "-p", "samples=1",
-              "-c", "example.conf"]
+FLUENT_BIT = ["timeout", "--preserve-status", "--signal=INT", "4", "fluent-bit", "-i", "dummy",
+              "-p", 'dummy={"log": "payment refused", "level": "error", "amount": 42}',
+              "-p", "samples=1", "-c", "example.conf"]
 
 
 # The heading, the blocks below it that belong together, what they need, how they are run, and the

@@ -26,8 +26,8 @@ def go_string(text):
 
 
 def ninth_decile(values):
-    return statistics.quantiles(values, n=10,
-                                method="inclusive")[-1] if len(values) > 1 else values[0]
+    return (statistics.quantiles(values, n=10, method="inclusive")[-1] if len(values) > 1
+            else values[0])
 
 
 UNWRAPPING = {
@@ -45,8 +45,8 @@ class LogqlQuestions(Questions):
         return "" if self.form == "fields" else f"| {self.form}"
 
     def line_filter(self):
-        sign, piece, pattern = self.pick("|", "|", "!"), self.fragment(), self.pick(
-            "", "(?i)") + self.pick(*PATTERNS)
+        sign, piece = self.pick("|", "|", "!"), self.fragment()
+        pattern = self.pick("", "(?i)") + self.pick(*PATTERNS)
         text, test = self.pick((f"= {go_string(piece)}", lambda line: piece in line),
                                (f"~ `{pattern}`", regex(pattern).search))
         return Term(sign + text, lambda record: bool(test(record.line)) == (sign == "|"))
@@ -87,8 +87,8 @@ class LogqlQuestions(Questions):
         return self.filters(), requests
 
     def ask_metric(self):
-        function, label = self.pick(*["count"] * 5, "bytes",
-                                    *UNWRAPPING), self.pick("na", "nb", "obj_id", "sa")
+        function = self.pick(*["count"] * 5, "bytes", *UNWRAPPING)
+        label = self.pick("na", "nb", "obj_id", "sa")
         by = self.rng.sample(["few", "pod", self.pick("nc", "sb", "obj_in_tag")],
                              self.rng.randrange(3))
         width, offset = self.pick(60, 420, 600, 1500), self.pick(0, 0, 90)
@@ -117,10 +117,10 @@ class LogqlQuestions(Questions):
             samples = collections.defaultdict(list)
             for record in sorted(filter(term.test, self.records), key=lambda record: record.ms):
                 for point in range(start, start + SPAN + 1, step):
-                    if 0 <= (point - offset) * 1000 - record.ms < width * 1000 and sample(
-                            record) is not None:
-                        samples[(point, *(record.labels.get(name, "") for name in by))].append(
-                            sample(record))
+                    age = (point - offset) * 1000 - record.ms
+                    if 0 <= age < width * 1000 and sample(record) is not None:
+                        key = (point, *(record.labels.get(name, "") for name in by))
+                        samples[key].append(sample(record))
             return [Request(
                 "logql", {"query": query(term), "start": start, "end": start + SPAN, "step": step},
                 digest, {key: over_time(function, values) for key, values in samples.items()})]

@@ -93,8 +93,8 @@ class Questions:
 
     def field_term(self):
         name = self.pick(*NAMES)
-        text, test = self.range_condition(name) if self.rng.random() < 0.4 else self.text_condition(
-            self.sample(name))
+        text, test = (self.range_condition(name) if self.rng.random() < 0.4
+                      else self.text_condition(self.sample(name)))
         return Term(self.pick(name, quote(name)) + text,
                     lambda record: any(map(test, record.values.get(name, ()))))
 
@@ -146,8 +146,8 @@ class Questions:
         return self.term(), requests
 
     def ask_newest(self):
-        limit, sign, uses_stages = self.pick(1, 7,
-                                             60), self.pick("-", "-", ""), self.pick(True, False)
+        limit, sign = self.pick(1, 7, 60), self.pick("-", "-", "")
+        uses_stages = self.pick(True, False)
 
         def requests(term, records):
             found = sorted(filter(term.test, records), key=lambda record: record.ms,

@@ -76,8 +76,8 @@ class Event:
                                   for name, each in value.items()) + "}"
         if isinstance(value, list):
             return "[" + ",".join(map(self.to_json, value)) + "]"
-        return value if isinstance(value,
-                                   Raw) else json.dumps(value, ensure_ascii=self.escapes_unicode)
+        return (value if isinstance(value, Raw)
+                else json.dumps(value, ensure_ascii=self.escapes_unicode))
 
     def to_text(self, value):
         return value if isinstance(value, str) else self.to_json(value)
