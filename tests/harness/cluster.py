@@ -230,8 +230,8 @@ class Node(_Client):
     def metrics(self):
         """Returns the values of all series by name, such as 'up{a="b"}', without "lignum_"."""
         text = self._call_as_admin("/metrics").ok().text
-        return {name: float(value) for name,
-                value in re.findall(r"^lignum_(.+) (\S+)$", text, re.M)}
+        series = re.findall(r"^lignum_(.+) (\S+)$", text, re.M)
+        return {name: float(value) for name, value in series}
 
     def metric(self, name):
         """Returns the value of a series, which must exist."""
