@@ -48,6 +48,7 @@ lignum_library(lignum_group
     consumers/coordinator.cc
     consumers/incremental_membership.cc
     group/data/append_queue.cc
+    group/data/appender.cc
     group/data/compaction/compaction_job.cc
     group/data/compaction/compactor.cc
     group/data/data_group.cc

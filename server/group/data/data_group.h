@@ -31,6 +31,7 @@
 #include "server/base/waiters.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/append_queue.h"
+#include "server/group/data/appender.h"
 #include "server/group/data/compaction/compactor.h"
 #include "server/group/data/load_meter.h"
 #include "server/group/data/read/closed_time_proposer.h"
@@ -85,29 +86,14 @@ struct DataGroupHooks {
 // A Raft group that holds shards of streams and serves all requests for them.
 //
 // Owned by its HostedGroup. All methods are called on one reactor. The class connects the replica
-// (ordering and durability), the shard state (applied entries), admission (which appends are
-// accepted, given the applied and in-flight entries) and the store (where records are, and whether
-// they may be served). Each request gets exactly one reply, and nothing blocks.
-//
-// An append takes these steps once per batch, without touching its records:
-//   admission -> base offset -> append time -> propose -> (flush, commit, apply) -> reply
-// A refusal that depends on in-flight entries is sent only after they are applied (invariant A3).
-//
-// A busy group never refuses an append, because a later one could overtake it. While the log's next
-// segment file is being preallocated or too much data is uncommitted, appends wait in the
-// AppendQueue until their deadlines. If the disk is full, appends are refused with kNoSpace, and
-// all other requests are still served.
+// (ordering and durability), the shard state (applied entries), the appender (which batches are
+// accepted, and when) and the store (where records are, and whether they may be served). Each
+// request gets exactly one reply, and nothing blocks. A full disk stops only appends.
 //
 // Every ShardKey here identifies a section: its shard number also encodes the section number
 // (net/routing/shard_moves.h).
 class DataGroup final : public Group {
  public:
-  // How often the group checks whether the log has space for the queued appends.
-  static constexpr Duration kSpacePoll = Duration(500);
-  // Appends leave this much of the limit on uncommitted bytes to commands such as trims, which do
-  // not queue.
-  static constexpr std::size_t kCommandReserveBytes = std::size_t{8} << 10;
-
   // `state` reflects all entries up to `applied`. `sizes` is the node's table of shard sizes, for
   // size-based retention, and `disk_limit` adds up the disk usage of the node's groups.
   DataGroup(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<ShardState> state,
@@ -124,8 +110,10 @@ class DataGroup final : public Group {
   void stop(Task done) override;
   void receive(net::PeerMessage message) override;
 
-  // Appends one batch. Replies with its offset once it is applied, or with a refusal.
-  void append(AppendRequest request, Reply<AppendOutcome> reply);
+  // As Appender::append().
+  void append(AppendRequest request, Reply<AppendOutcome> reply) {
+    appender_.append(std::move(request), std::move(reply));
+  }
   void read(const ReadRequest& request, Reply<ReadOutcome> reply);
   // As ShardSearcher::search().
   void search(SearchRequest request, Reply<SearchOutcome> reply) {
@@ -207,31 +195,8 @@ class DataGroup final : public Group {
   void on_cleaned() override { maintenance_.run_next(); }
   std::optional<MonotonicTime> on_timer(const Now& now) override;
 
-  // True while the shard does not accept appends but is about to accept or forward them.
-  [[nodiscard]] bool is_in_transition(ShardKey shard) const;
-  // Serves queued appends in order, until one has to wait for space.
-  void drain_queue();
-  // Serves the first append of queue_. Returns false if it has to wait for space.
-  [[nodiscard]] bool serve_first();
-  // Passes an append to the next section of its shard, or refuses it if that is not on this node.
+  // As Appender::Deps::forward.
   void forward(AppendQueue::Append append, const net::Section& successor);
-  void refuse_queue(const Refusal& refusal);
-  // Runs admission for an append and proposes it. The log must have space for it.
-  void admit(AppendRequest request, Reply<AppendOutcome> reply);
-  void propose_batch(AppendRequest request, Reply<AppendOutcome> reply, Offset base);
-  void refuse_when_applied(const Refused& refused, const AppendRequest& request,
-                           Reply<AppendOutcome> reply);
-  // Sends `make_reply()` once it is certain that no other leader could reply differently (invariant
-  // A3).
-  void refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
-                             Reply<AppendOutcome> reply);
-  // The first offset that a shard keeps. Returns nullopt if that offset may lie in an older
-  // section.
-  [[nodiscard]] std::optional<Offset> known_start(const AdmissionRequest& request) const;
-  // Handles a retry of a batch that is still in flight as the entry `original`: replies with the
-  // outcome of that entry.
-  void await_original(LogId original, const AppendRequest& request, Reply<AppendOutcome> reply);
-
   // Fails with kUnsupported if a node does not understand the command, because its replica would
   // halt.
   [[nodiscard]] Result<LogId> propose_command(Payload command, EntryUse use,
@@ -262,7 +227,6 @@ class DataGroup final : public Group {
   // Owned by the base class.
   ShardState* const state_;
   Admission admission_;
-  AppendQueue queue_;
   ShardStore store_;
   ShardSearcher searcher_{replica_, env_, store_};
   ClosedTimeProposer closed_time_{replica_, env_};
@@ -273,6 +237,7 @@ class DataGroup final : public Group {
   OffloadLease offload_lease_{replica_.group(), env_, resources_, state_->tier()};
   Trimmer trimmer_;
   ShardMover mover_;
+  Appender appender_;
   LoadMeter load_;
   RetentionManager retention_manager_;
   Coordinator coordinator_;
@@ -281,8 +246,6 @@ class DataGroup final : public Group {
   Compactor compactor_;
   MembershipReconciler members_;
   LeaderBalancer leader_balancer_;
-  // The last append that checked for space found the disk full.
-  bool disk_full_ = false;
   // forget_below_starts() has not run since startup, or since the last snapshot.
   bool starts_pending_ = true;
   const Index last_at_startup_ = replica_.raft_log().last().index;
