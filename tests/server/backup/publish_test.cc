@@ -323,9 +323,11 @@ TEST_F(PublishTest, PausedBackupStartsAgainAfterItsObjectsWereDeleted) {
 }
 
 TEST_F(PublishTest, ListingExcludesObjectsWrittenAfterStatesWereRead) {
-  const net::BackupResult made = back_up();
-  EXPECT_TRUE(made.listed_before.empty());
-  EXPECT_FALSE(back_up().listed_before.empty());
+  // A concurrent backup has written this object, and may yet publish it.
+  const std::string name(64, 'a');
+  before_publish = [&] { ASSERT_TRUE(repository().put_file(Part::kData, name, "bundle")); };
+  EXPECT_TRUE(back_up().listed_before.empty());
+  EXPECT_TRUE(back_up().listed_before.contains(name));
 }
 
 TEST_F(PublishTest, UnfinishedBackupIsResumedOnlyUnderItsVersion) {

@@ -333,15 +333,25 @@ TEST_F(ClusterTest, DeletingAStreamReleasesItsParkedReads) {
   testing::SimNode& node = cluster.node(*cluster.leader(kData));
   wire::Request read = read_request(stream, 0, 1);
   read.mutable_read()->set_wait_ms(20'000);
-  const Pending waiting = node.send(read);
-  cluster.run();
-  ASSERT_EQ(node.host().pending_counts().at(kData).reads_parked, 1U);
-  wire::Request remove;
-  remove.mutable_delete_stream()->set_name("app");
-  ASSERT_EQ(message_of(cluster.call(*cluster.leader(kMetaGroup), remove)), "");
-  cluster.advance(2 * kSecond);
-  EXPECT_TRUE(waiting->has_value());
-  EXPECT_EQ(node.host().pending_counts().at(kData).reads_parked, 0U);
+  const auto delete_while_parked = [&](bool now) {
+    const Pending waiting = node.send(read);
+    cluster.run();
+    ASSERT_EQ(node.host().pending_counts().at(kData).reads_parked, 1U);
+    wire::Request remove;
+    remove.mutable_delete_stream()->set_name("app");
+    remove.mutable_delete_stream()->set_now(now);
+    ASSERT_EQ(message_of(cluster.call(*cluster.leader(kMetaGroup), remove)), "");
+    cluster.advance(2 * kSecond);
+    EXPECT_TRUE(waiting->has_value());
+    EXPECT_EQ(node.host().pending_counts().at(kData).reads_parked, 0U);
+  };
+  delete_while_parked(/*now=*/false);
+  wire::Request undo;
+  undo.mutable_undo_stream()->set_name("app");
+  ASSERT_EQ(message_of(cluster.call(*cluster.leader(kMetaGroup), undo)), "");
+  cluster.advance(kSecond);
+  // Only a purge drops the shard.
+  delete_while_parked(/*now=*/true);
 }
 
 TEST_F(ClusterTest, PartitionedLeaderRejectsLinearizableRead) {
