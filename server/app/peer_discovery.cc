@@ -77,8 +77,7 @@ class BootstrapHandler final : public net::RequestHandler {
 
  private:
   static wire::Response refusal() {
-    return failure(Error(Errc::kUnavailable, "this node is waiting for its peers; see its log"))
-        .response;
+    return failure(Errc::kUnavailable, "this node is waiting for its peers; see its log").response;
   }
 
   Mutex mutex_;

@@ -107,8 +107,7 @@ void ServiceHandler::greet(const net::RequestContext& context, net::Reply reply)
   if (!open_ && !context.jwt) return reply({}, {});
   Caller caller = caller_of(context, {});
   if (!context.jwt) return authorize_client(caller, std::move(reply));
-  if (!open_)
-    return reply(failure(Error(Errc::kUnavailable, "the node is starting; retry")).response, {});
+  if (!open_) return reply(failure(Errc::kUnavailable, "the node is starting; retry").response, {});
   sso_.verify_jwt(caller, context.jwt->token,
                   [this, caller, jwt = context.jwt, reply = std::move(reply)](
                       const Result<sso::SsoService::LoginPtr>& login) mutable {
@@ -154,7 +153,7 @@ void ServiceHandler::handle(const net::RequestContext& context, wire::Request re
 }
 
 void ServiceHandler::serve(Call call, Respond respond) {
-  if (!open_) return respond(failure(Error(Errc::kUnavailable, "the node is starting; retry")));
+  if (!open_) return respond(failure(Errc::kUnavailable, "the node is starting; retry"));
   const wire::Request& request = call.request;
   const MonotonicTime append_from =
       request.has_append() ? context_.router.now().monotonic : MonotonicTime();

@@ -33,10 +33,10 @@
 #include "server/group/meta/audit_ticket.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/node_resources.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/replica/housekeeper.h"
-#include "server/replica/replica.h"
 #include "server/service/authorization.h"
 #include "server/service/call.h"
 #include "server/state/meta/audit_outbox.h"
@@ -348,11 +348,9 @@ void AuditLog::commit_event(std::shared_ptr<AuditTicket> ticket, std::optional<G
     return router_.on_group(
         *group, std::move(reply),
         [this, ticket = std::move(ticket), deadline](DataGroup& data, Reply<Done> back) {
-          const Replica& replica = data.replica();
-          if (replica.admitting())
-            return commit_event(ticket, std::nullopt, deadline, std::move(back));
-          back(std::unexpected(
-              Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
+          if (!data.replica().admitting())
+            return back(std::unexpected(not_admitting(data.replica())));
+          commit_event(ticket, std::nullopt, deadline, std::move(back));
         });
   }
   ticket->state = TicketState::kStarted;
@@ -590,15 +588,11 @@ void AuditLog::serve(const Call& call, Respond respond) {
   std::optional<schema::AuditEvents> batch;
   if (call.request.audit().has_events() &&
       !batch.emplace().ParseFromString(call.request.audit().events())) {
-    return respond(failure(Error(Errc::kInvalidArgument, "the audit events cannot be decoded")));
+    return respond(failure(Errc::kInvalidArgument, "the audit events cannot be decoded"));
   }
   router_.on_meta([this, batch = std::move(batch), deadline = call.deadline,
                    respond = std::move(respond)](MetaGroup& meta) mutable {
-    const Replica& replica = meta.replica();
-    if (!replica.admitting()) {
-      return respond(
-          failure(Refusal{.error = replica.refusal(), .leader = replica.other_leader()}));
-    }
+    if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
     if (batch) return add_events(meta, *batch, deadline, std::move(respond));
     copier_.wake();
     meta.when_current(

@@ -25,6 +25,7 @@
 #include "server/base/state_machine.h"
 #include "server/base/waiters.h"
 #include "server/group/data/read/closed_time_proposer.h"
+#include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/replica/housekeeper.h"
 #include "server/replica/replica.h"
@@ -186,10 +187,7 @@ void GroupBackupReader::close(const GroupBatchesRequest& request, Reply<GroupBat
 
 void GroupBackupReader::commit(Entry entry, WallTime earliest, MonotonicTime deadline,
                                Reply<WallTime> reply) {
-  if (!replica_.admitting()) {
-    return reply(
-        std::unexpected(Refusal{.error = replica_.refusal(), .leader = replica_.other_leader()}));
-  }
+  if (!replica_.admitting()) return reply(std::unexpected(not_admitting(replica_)));
   // Use the reserve, because a backup is needed most when the disk is full.
   switch (replica_.space(entry.payload.size(), EntryUse::kFreesSpace)) {
     case storage::SpaceStatus::kReady:
@@ -232,7 +230,7 @@ void GroupBackupReader::fetch(const GroupBatchesRequest& request, Reply<GroupBat
                    reply = std::move(reply)](Result<Items> items) mutable {
                     if (!items) return reply(refuse(items.error()));
                     if (!*alive || replica_.retired())
-                      return reply(refuse(Errc::kShuttingDown, "the node is shutting down"));
+                      return reply(std::unexpected(shutting_down()));
                     finish(request, std::move(*items), to, std::move(reply));
                   });
 }

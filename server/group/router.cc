@@ -23,6 +23,7 @@
 #include "server/access/caller.h"
 #include "server/base/env.h"
 #include "server/base/halted_error.h"
+#include "server/base/waiters.h"
 #include "server/group/group.h"
 #include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
@@ -217,6 +218,17 @@ void Router::on_meta(std::shared_ptr<AuditTicket> audit,
   on_meta([audit = std::move(audit), use = std::move(use)](MetaGroup& meta) mutable {
     meta.with_audit(std::move(audit), [&] { use(meta); });
   });
+}
+
+void Router::when_current(MonotonicTime deadline, ReadWaiters::Callback use) const {
+  on_meta([deadline, use = std::move(use)](MetaGroup& meta) mutable {
+    meta.when_current(deadline, std::move(use));
+  });
+}
+
+void Router::when_current_for(std::string account, MonotonicTime deadline,
+                              ReadWaiters::Callback use) const {
+  when_current(deadline, meta_->env().sliced(std::move(account), std::move(use)));
 }
 
 }  // namespace lignum::server

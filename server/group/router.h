@@ -24,6 +24,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
+#include "server/base/waiters.h"
 #include "server/group/metadata_cache.h"
 #include "server/group/requests.h"
 
@@ -114,6 +115,11 @@ class Router {
   // carries the request's audit event (MetaGroup::with_audit()). `audit` may be null.
   void on_meta(std::shared_ptr<AuditTicket> audit,
                std::move_only_function<void(MetaGroup&)> use) const;
+  // Calls MetaGroup::when_current() through on_meta().
+  void when_current(MonotonicTime deadline, ReadWaiters::Callback use) const;
+  // Like when_current(), but calls `use` in the time slice of `account`.
+  void when_current_for(std::string account, MonotonicTime deadline,
+                        ReadWaiters::Callback use) const;
 
   // The newest table of hosted groups; never null. A hosted group stays valid after it was removed
   // from the table.

@@ -34,7 +34,6 @@
 #include "server/access/caller.h"
 #include "server/audit/audit_log.h"
 #include "server/base/stream_validation.h"
-#include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/http/authenticator.h"
 #include "server/http/query_watchdog.h"
@@ -193,9 +192,8 @@ bool confirm_metadata(const Router& router, Duration wait_max) {
   // Shared, because the reply may arrive after the wait has ended.
   const auto reply = std::make_shared<std::promise<bool>>();
   auto future = reply->get_future();
-  router.on_meta([reply, deadline = router.now().monotonic + wait_max](MetaGroup& meta) {
-    meta.when_current(
-        deadline, [reply](const Result<void>& current) { reply->set_value(current.has_value()); });
+  router.when_current(router.now().monotonic + wait_max, [reply](const Result<void>& current) {
+    reply->set_value(current.has_value());
   });
   return future.wait_for(wait_max) == std::future_status::ready && future.get();
 }

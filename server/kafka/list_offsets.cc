@@ -111,13 +111,13 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
     read.set_reads_until_us(to_micros(std::min(part.time_ms, kExactMsMax) * kMillisecond));
     call.search = Search::of(exchange_.broker().node, call);
     // Not through call_node(): the client gets no records, so its read quota is not charged.
-    serve_in_sections(exchange_.router(), std::move(call),
-                      exchange_.back<ServiceReply>([self = shared_from_this(), &part,
-                                                    memory](std::optional<ServiceReply> response) {
-                        take(part, response ? *std::move(response)
-                                            : failure(Error(Errc::kNotLeader, "no reply")));
-                        if (!self->read_on(part)) self->begin_next();
-                      }));
+    serve_in_sections(
+        exchange_.router(), std::move(call),
+        exchange_.back<ServiceReply>(
+            [self = shared_from_this(), &part, memory](std::optional<ServiceReply> response) {
+              take(part, response ? *std::move(response) : failure(Errc::kNotLeader, "no reply"));
+              if (!self->read_on(part)) self->begin_next();
+            }));
     return true;
   }
 

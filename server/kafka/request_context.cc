@@ -279,7 +279,7 @@ void Exchange::call_node(wire::Request request, Payload payload,
                   .memory = growth},
                  back<ServiceReply>(
                      [growth, then = std::move(then)](std::optional<ServiceReply> result) mutable {
-                       if (!result) result = failure(Error(Errc::kUnknownOutcome, "no reply"));
+                       if (!result) result = failure(Errc::kUnknownOutcome, "no reply");
                        then(result->response);
                      }));
 }

@@ -39,7 +39,7 @@ class GrowthWaiter : public std::enable_shared_from_this<GrowthWaiter> {
     const net::StreamRoute* const stream = table->find_live(id_);
     if (stream == nullptr) {
       return respond_(
-          failure(Error(Errc::kNotFound, fmt::format("stream '{}' was deleted meanwhile", name_))));
+          failure(Errc::kNotFound, fmt::format("stream '{}' was deleted meanwhile", name_)));
     }
     if (stream->shards.size() >= shards_) return open(meta, *stream);
     meta.when_changed(
@@ -74,9 +74,9 @@ class GrowthWaiter : public std::enable_shared_from_this<GrowthWaiter> {
 
   void give_up(const std::string& why) {
     ServiceReply reply =
-        failure(Error(Errc::kUnknownOutcome,
-                      fmt::format("stream '{}' will get {} shards as soon as possible, but {}",
-                                  name_, shards_, why)));
+        failure(Errc::kUnknownOutcome,
+                fmt::format("stream '{}' will get {} shards as soon as possible, but {}", name_,
+                            shards_, why));
     // A final attempt with no time left would hide this reason.
     reply.response.mutable_failure()->set_retry_ms(
         static_cast<std::uint32_t>(to_millis(2 * kReplyMargin)));
@@ -109,17 +109,14 @@ void refuse_unknown_shard(const Router& router, ShardKey shard, const Error& err
       return respond(failure(error));
     }
     if (current) {
-      return respond(
-          failure(Error(Errc::kUnavailable, fmt::format("shard {}/{} is being added; retry",
-                                                        stream->name, shard.shard.value()))));
+      return respond(failure(Errc::kUnavailable, fmt::format("shard {}/{} is being added; retry",
+                                                             stream->name, shard.shard.value())));
     }
-    respond(failure(
-        Error(Errc::kUnavailable, fmt::format("shard {}/{} is not known on this node yet; retry",
-                                              shard.stream.value(), shard.shard.value()))));
+    respond(
+        failure(Errc::kUnavailable, fmt::format("shard {}/{} is not known on this node yet; retry",
+                                                shard.stream.value(), shard.shard.value())));
   };
-  router.on_meta([deadline, refuse_now = std::move(refuse_now)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, std::move(refuse_now));
-  });
+  router.when_current(deadline, std::move(refuse_now));
 }
 
 }  // namespace lignum::server

@@ -115,8 +115,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
                                                 const std::expected<Done, Refusal>& confirmed) {
                     if (!confirmed) return self->respond_(failure(confirmed.error()));
                     if (*alive && !group.replica().retired()) return self->find_offsets(group);
-                    self->respond_(
-                        failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
+                    self->respond_(failure(Errc::kShuttingDown, "the replica has stopped; retry"));
                   }));
         });
   }
@@ -375,7 +374,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
       return !task.outcome && task.outcome.error().error.code() == Errc::kShuttingDown;
     });
     if (stopped || !*group_alive_) {
-      respond_(failure(Error(Errc::kShuttingDown, "the replica has stopped; retry")));
+      respond_(failure(Errc::kShuttingDown, "the replica has stopped; retry"));
       return false;
     }
     // A state and the offsets of all its shards are accepted or discarded together. The client asks
@@ -474,8 +473,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
 
   void finish() {
     if (access_version(context_, call_.caller) != access_) {
-      return respond_(
-          failure(Error(Errc::kUnavailable, "the user's permissions have changed; retry")));
+      return respond_(failure(Errc::kUnavailable, "the user's permissions have changed; retry"));
     }
     reply_.set_access_version(access_);
     if (request_.has_scan()) remove_settled();
@@ -536,15 +534,15 @@ void serve_bulk(const ServiceContext& context, Call call, Respond respond) {
   if (request.what_case() == wire::BulkRequest::WHAT_NOT_SET ||
       std::cmp_greater(request.shards_size() + scan.shards_size(), net::kBulkShardsMax)) {
     return respond(
-        failure(Error(Errc::kInvalidArgument,
-                      fmt::format("a bulk request needs 'offsets' or 'read', and at most {} shards",
-                                  net::kBulkShardsMax))));
+        failure(Errc::kInvalidArgument,
+                fmt::format("a bulk request needs 'offsets' or 'read', and at most {} shards",
+                            net::kBulkShardsMax)));
   }
   if (request.has_scan() &&
       (!call.search || !request.shards().empty() || scan.streams_size() != scan.shards_size())) {
-    return respond(failure(Error(
+    return respond(failure(
         Errc::kInvalidArgument,
-        "a scan needs a query or a count, a number for each of its streams, and no other shards")));
+        "a scan needs a query or a count, a number for each of its streams, and no other shards"));
   }
   std::make_shared<Bulk>(context, std::move(call), std::move(respond))->begin();
 }
@@ -555,9 +553,9 @@ void serve_watch(const ServiceContext& context, const Call& call, Respond respon
   std::vector<std::uint64_t> edges(wanted.stream_ranges().begin(), wanted.stream_ranges().end());
   if (edges.size() % 2 != 0 || edges.size() > 2 * net::kWatchRangesMax ||
       !std::ranges::is_sorted(edges)) {
-    return respond(failure(Error(
+    return respond(failure(
         Errc::kInvalidArgument,
-        fmt::format("a watch needs at most {} ascending ranges of ids", net::kWatchRangesMax))));
+        fmt::format("a watch needs at most {} ascending ranges of ids", net::kWatchRangesMax)));
   }
   const std::uint32_t access = access_version(context, call.caller);
   // A reader whose permissions have changed rereads all its shards, and is refused there.

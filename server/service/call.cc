@@ -9,6 +9,7 @@
 #include <cstring>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "net/proto/client.pb.h"
@@ -36,6 +37,10 @@ ServiceReply failure(const Error& error) {
   failure.set_code(static_cast<std::uint32_t>(error.code()));
   failure.set_message(cut_text(error.message(), kFailureTextMax));
   return reply;
+}
+
+ServiceReply failure(Errc code, std::string message) {
+  return failure(Error(code, std::move(message)));
 }
 
 ServiceReply failure(const Refusal& refusal) {

@@ -83,6 +83,7 @@ inline constexpr std::size_t kFailureTextMax = 4096;
 // Builds an error reply. Truncates the message at kFailureTextMax, because it may quote the
 // request.
 [[nodiscard]] ServiceReply failure(const Error& error);
+[[nodiscard]] ServiceReply failure(Errc code, std::string message);
 [[nodiscard]] ServiceReply failure(const Refusal& refusal);
 
 // Returns a Reply that responds with the failure() of a refusal, or else with `encode(result)`.
@@ -92,6 +93,17 @@ template <class T, class Encode>
           encode = std::move(encode)](std::expected<T, Refusal> outcome) mutable {
     respond(outcome ? encode(*std::move(outcome)) : failure(outcome.error()));
   };
+}
+
+// Like reply_with(), for a reply without fields. `set_body` is its accessor, such as
+// &wire::Response::mutable_erase.
+template <class Body>
+[[nodiscard]] Reply<Done> acknowledge(Respond respond, Body* (wire::Response::*set_body)()) {
+  return reply_with<Done>(std::move(respond), [set_body](Done /*done*/) {
+    ServiceReply result;
+    (result.response.*set_body)();
+    return result;
+  });
 }
 
 // Returns at most the first `bytes_max` bytes of a UTF-8 text, without a partial character. Adds

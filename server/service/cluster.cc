@@ -127,22 +127,18 @@ void serve_resolve(const Router& router, const AccessPolicy& access, const Call&
     respond(
         resolved(router, visible_streams(router, access, caller), request, left, include_deleted));
   };
-  router.on_meta([deadline = call.deadline, account = call.account.name,
-                  resolve = std::move(resolve)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, meta.env().sliced(std::move(account), std::move(resolve)));
-  });
+  router.when_current_for(call.account.name, call.deadline, std::move(resolve));
 }
 
 void serve_init_producer(const Router& router, const Call& call, Respond respond) {
-  router.on_meta([deadline = call.deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.new_producer(deadline, [respond = std::move(respond)](
-                                    const std::expected<ProducerId, Refusal>& id) mutable {
-      if (!id) return respond(failure(id.error()));
-      ServiceReply result;
-      result.response.mutable_init_producer()->set_producer_id(id->value());
-      result.response.mutable_init_producer()->set_producer_epoch(0);
-      respond(std::move(result));
-    });
+  auto reply = reply_with<ProducerId>(std::move(respond), [](ProducerId id) {
+    ServiceReply result;
+    result.response.mutable_init_producer()->set_producer_id(id.value());
+    result.response.mutable_init_producer()->set_producer_epoch(0);
+    return result;
+  });
+  router.on_meta([deadline = call.deadline, reply = std::move(reply)](MetaGroup& meta) mutable {
+    meta.new_producer(deadline, std::move(reply));
   });
 }
 
@@ -167,6 +163,18 @@ ServiceReply members_of_cluster(const ServiceContext& context) {
   reply.set_epoch(table->epoch().value());
   for (const net::NodeRoute& node : table->nodes()) encode_node(node, *reply.add_nodes());
   *reply.mutable_bootstrap() = bootstrap_status(*table, context.info.cluster_id);
+  return result;
+}
+
+ServiceReply encode_drain(const std::vector<ReplicaMove>& moves) {
+  ServiceReply result;
+  wire::DrainNodeReply& reply = *result.response.mutable_drain_node();
+  for (const ReplicaMove& move : moves) {
+    wire::ReplicaMove& out = *reply.add_moves();
+    out.set_group(move.group.value());
+    out.set_from(move.from.value());
+    out.set_to(move.to.value());
+  }
   return result;
 }
 
@@ -226,14 +234,8 @@ void serve_remove_node(const Router& router, const Call& call, Respond respond) 
   router.on_meta(
       call.audit, [node = NodeId(call.request.remove_node().node()), deadline = call.deadline,
                    respond = std::move(respond)](MetaGroup& meta) mutable {
-        meta.remove_node(
-            node, deadline,
-            [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
-              if (!outcome) return respond(failure(outcome.error()));
-              ServiceReply result;
-              result.response.mutable_remove_node();
-              respond(std::move(result));
-            });
+        meta.remove_node(node, deadline,
+                         acknowledge(std::move(respond), &wire::Response::mutable_remove_node));
       });
 }
 
@@ -245,19 +247,7 @@ void serve_drain_node(const Router& router, const Call& call, Respond respond) {
                                  .deadline = call.deadline};
   router.on_meta(call.audit, [request, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.drain_node(request,
-                    [respond = std::move(respond)](
-                        const std::expected<std::vector<ReplicaMove>, Refusal>& moves) mutable {
-                      if (!moves) return respond(failure(moves.error()));
-                      ServiceReply result;
-                      wire::DrainNodeReply& reply = *result.response.mutable_drain_node();
-                      for (const ReplicaMove& move : *moves) {
-                        wire::ReplicaMove& out = *reply.add_moves();
-                        out.set_group(move.group.value());
-                        out.set_from(move.from.value());
-                        out.set_to(move.to.value());
-                      }
-                      respond(std::move(result));
-                    });
+                    reply_with<std::vector<ReplicaMove>>(std::move(respond), encode_drain));
   });
 }
 
@@ -272,55 +262,40 @@ void serve_cordon_node(const Router& router, const Call& call, Respond respond) 
         command.mutable_set_cordoned()->set_node(request.node());
         command.mutable_set_cordoned()->set_cordoned(request.cordoned());
         // Operators cordon nodes during incidents, so a full disk must not prevent it.
-        meta.execute(
-            payload_of(command), deadline,
-            [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
-              if (!outcome) return respond(failure(outcome.error()));
-              ServiceReply result;
-              result.response.mutable_cordon_node();
-              respond(std::move(result));
-            },
-            EntryUse::kFreesSpace);
+        meta.execute(payload_of(command), deadline,
+                     acknowledge(std::move(respond), &wire::Response::mutable_cordon_node),
+                     EntryUse::kFreesSpace);
       });
 }
 
 void serve_add_groups(const Router& router, const Call& call, Respond respond) {
-  router.on_meta(call.audit, [&router, count = call.request.add_groups().count(),
-                              deadline = call.deadline,
-                              respond = std::move(respond)](MetaGroup& meta) mutable {
-    if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
-    if (count == 0 || count > kPlacementsPerCommandMax) {
-      return respond(
-          failure(Error(Errc::kInvalidArgument,
-                        fmt::format("between 1 and {} groups can be added at once, not {}",
-                                    kPlacementsPerCommandMax, count))));
-    }
-    schema::MetaCommand command;
-    encode_placements(meta.allocator().place_new_groups(count), *command.mutable_add_groups());
-    meta.execute(
-        payload_of(command), deadline,
-        [&router, respond = std::move(respond)](const std::expected<Done, Refusal>& added) mutable {
-          if (!added) return respond(failure(added.error()));
-          ServiceReply result;
-          result.response.mutable_add_groups()->set_groups(
-              static_cast<std::uint32_t>(router.table()->groups().size()));
-          respond(std::move(result));
-        });
-  });
+  router.on_meta(
+      call.audit, [&router, count = call.request.add_groups().count(), deadline = call.deadline,
+                   respond = std::move(respond)](MetaGroup& meta) mutable {
+        if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
+        if (count == 0 || count > kPlacementsPerCommandMax) {
+          return respond(failure(Errc::kInvalidArgument,
+                                 fmt::format("between 1 and {} groups can be added at once, not {}",
+                                             kPlacementsPerCommandMax, count)));
+        }
+        schema::MetaCommand command;
+        encode_placements(meta.allocator().place_new_groups(count), *command.mutable_add_groups());
+        meta.execute(payload_of(command), deadline,
+                     reply_with<Done>(std::move(respond), [&router](Done /*done*/) {
+                       ServiceReply result;
+                       result.response.mutable_add_groups()->set_groups(
+                           static_cast<std::uint32_t>(router.table()->groups().size()));
+                       return result;
+                     }));
+      });
 }
 
 void serve_finalize(const Router& router, const Call& call, Respond respond) {
   router.on_meta(call.audit, [level = FeatureLevel(call.request.finalize().feature_level()),
                               deadline = call.deadline,
                               respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.finalize(
-        level, deadline,
-        [respond = std::move(respond)](const std::expected<Done, Refusal>& outcome) mutable {
-          if (!outcome) return respond(failure(outcome.error()));
-          ServiceReply result;
-          result.response.mutable_finalize();
-          respond(std::move(result));
-        });
+    meta.finalize(level, deadline,
+                  acknowledge(std::move(respond), &wire::Response::mutable_finalize));
   });
 }
 

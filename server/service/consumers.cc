@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -65,14 +64,14 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
           Refusal{.error = Error(Errc::kNotLeader, "another node coordinates this consumer group"),
                   .leader = group.replica().other_leader()});
     case CoordinatorError::kNotFound:
-      return failure(Error(Errc::kNotFound, "there is no such consumer group"));
+      return failure(Errc::kNotFound, "there is no such consumer group");
     case CoordinatorError::kFull:
-      return failure(Error(Errc::kTooLarge,
-                           "memory limit for consumer group offsets reached; delete unused "
-                           "consumer groups, or raise limits.memory"));
+      return failure(Errc::kTooLarge,
+                     "memory limit for consumer group offsets reached; delete unused "
+                     "consumer groups, or raise limits.memory");
     case CoordinatorError::kHasMembers:
     case CoordinatorError::kUnknownMember:
-      return failure(Error(Errc::kConflict, "the consumer group has members; stop them first"));
+      return failure(Errc::kConflict, "the consumer group has members; stop them first");
     case CoordinatorError::kUnavailable:
     case CoordinatorError::kOtherGeneration:
     case CoordinatorError::kRebalancing:
@@ -85,7 +84,7 @@ ServiceReply reply_to_decision(CoordinatorResult<void> decision, DataGroup& grou
     case CoordinatorError::kUnreleasedInstance:
       break;
   }
-  return failure(Error(Errc::kUnavailable, "the consumer group cannot be changed now; retry"));
+  return failure(Errc::kUnavailable, "the consumer group cannot be changed now; retry");
 }
 
 ServiceReply home_reply(const net::RoutingTable& table) {
@@ -96,28 +95,16 @@ ServiceReply home_reply(const net::RoutingTable& table) {
   return reply;
 }
 
-// Calls `use` with an up-to-date routing table, in the time slice of the caller.
-void with_current_table(const Router& router, const Call& call, Respond respond,
-                        std::move_only_function<void(Router::TablePtr, Respond)> use) {
-  auto proceed = [&router, respond = std::move(respond),
-                  use = std::move(use)](const Result<void>& current) mutable {
-    if (!current) return respond(failure(current.error()));
-    use(router.table(), std::move(respond));
-  };
-  router.on_meta([deadline = call.deadline, account = call.account.name,
-                  proceed = std::move(proceed)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, meta.env().sliced(std::move(account), std::move(proceed)));
-  });
-}
-
 void find_consumers(const Router& router, const Call& call, Respond respond) {
   const auto table = router.table();
   const MonotonicTime deadline = call.deadline;
   if (table->find(kConsumersStream) != nullptr) return respond(home_reply(*table));
   if (!call.request.consumers().find().create()) {
-    return with_current_table(
-        router, call, std::move(respond),
-        [](const Router::TablePtr& current, Respond back) { back(home_reply(*current)); });
+    return router.when_current_for(
+        call.account.name, deadline,
+        [&router, respond = std::move(respond)](const Result<void>& current) mutable {
+          respond(current ? home_reply(*router.table()) : failure(current.error()));
+        });
   }
   router.on_meta([&router, deadline, respond = std::move(respond)](MetaGroup& meta) mutable {
     meta.create_stream(
@@ -393,7 +380,7 @@ void serve_cursor_commit(const ServiceContext& context, const Call& call,
 void call_coordinator(const ServiceContext& context, const Call& call, Router::TablePtr table,
                       Respond respond) {
   const auto home = home_for(call.request.consumers(), *table);
-  if (!home) return respond(failure(Error(Errc::kNotFound, "there is no such consumer group")));
+  if (!home) return respond(failure(Errc::kNotFound, "there is no such consumer group"));
   if (call.request.consumers().has_commit())
     return serve_cursor_commit(context, call, *home, table, std::move(respond));
   auto offsets = offsets_to_set(context, call, *table);
@@ -449,20 +436,22 @@ void serve_consumers(const ServiceContext& context, const Call& call, Respond re
   const wire::ConsumersRequest& request = call.request.consumers();
   const bool needs_name = !request.has_find() && !request.has_list();
   if (request.what_case() == wire::ConsumersRequest::WHAT_NOT_SET) {
-    return respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+    return respond(failure(Errc::kUnsupported, "this server does not support the request"));
   }
   if ((needs_name && request.name().empty()) ||
       request.name().size() > kConsumerGroupNameBytesMax) {
     return respond(failure(
-        Error(Errc::kInvalidArgument, fmt::format("the name of a consumer group has 1 to {} bytes",
-                                                  kConsumerGroupNameBytesMax))));
+        Errc::kInvalidArgument,
+        fmt::format("the name of a consumer group has 1 to {} bytes", kConsumerGroupNameBytesMax)));
   }
   if (request.has_find()) return find_consumers(context.router, call, std::move(respond));
   // Otherwise the offsets of a stream that this node does not know yet would be silently omitted.
-  with_current_table(context.router, call, std::move(respond),
-                     [&context, call](Router::TablePtr table, Respond back) {
-                       call_coordinator(context, call, std::move(table), std::move(back));
-                     });
+  auto proceed = [&context, call,
+                  respond = std::move(respond)](const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    call_coordinator(context, call, context.router.table(), std::move(respond));
+  };
+  context.router.when_current_for(call.account.name, call.deadline, std::move(proceed));
 }
 
 }  // namespace lignum::server

@@ -54,12 +54,12 @@ Result<void> check_formed(const Router& router, const wire::Request& request) {
 }
 
 ServiceReply unsupported_request() {
-  return failure(Error(Errc::kUnsupported, "this server does not support the request"));
+  return failure(Errc::kUnsupported, "this server does not support the request");
 }
 
 void serve_alerts(const ServiceContext& context, Call call, Respond respond) {
   if (context.serve_alerts) return context.serve_alerts(std::move(call), std::move(respond));
-  respond(failure(Error(Errc::kUnsupported, "this server does not support alerts")));
+  respond(failure(Errc::kUnsupported, "this server does not support alerts"));
 }
 
 void serve_audit(const ServiceContext& context, const Call& call, Respond respond) {
@@ -174,10 +174,10 @@ void serve(const ServiceContext& context, Call&& call, Respond respond) {
   const FeatureLevel needed(call.request.min_feature_level());
   if (const FeatureLevel supported = context.metadata.max_feature_level(); needed > supported) {
     return respond(failure(
-        Error(Errc::kUnsupported,
-              fmt::format("the request needs feature level {}, but node {} supports only up to {}; "
-                          "upgrade the cluster",
-                          needed.value(), context.info.node_id, supported.value()))));
+        Errc::kUnsupported,
+        fmt::format("the request needs feature level {}, but node {} supports only up to {}; "
+                    "upgrade the cluster",
+                    needed.value(), context.info.node_id, supported.value())));
   }
   if (call.audit && AuditLog::must_record_first(call)) {
     return context.audit->record_first(std::move(call), std::move(respond),
@@ -264,9 +264,9 @@ void serve_safely(const ServiceContext& context, Call&& call,
             (*back)(std::move(reply));
           });
   } catch (const std::bad_alloc&) {
-    (*back)(failure(Error(Errc::kOverloaded, "this node is out of memory for the request; retry")));
+    (*back)(failure(Errc::kOverloaded, "this node is out of memory for the request; retry"));
   } catch (const std::exception& error) {
-    (*back)(failure(Error(Errc::kInternal, fmt::format("a request failed: {}", error.what()))));
+    (*back)(failure(Errc::kInternal, fmt::format("a request failed: {}", error.what())));
   }
 }
 

@@ -154,13 +154,11 @@ void serve_current_documents(const ServiceContext& context, const std::shared_pt
 
 void serve_documents(const ServiceContext& context, Call call, Respond respond) {
   // Reads wait too. An agent that starts after a mask was stored must get it from every node.
-  context.router.on_meta([&context, held = std::make_shared<const Call>(std::move(call)),
-                          respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(held->deadline, [&context, held, respond = std::move(respond)](
-                                          const Result<void>& current) mutable {
-      if (!current) return respond(failure(current.error()));
-      serve_current_documents(context, held, std::move(respond));
-    });
+  const auto held = std::make_shared<const Call>(std::move(call));
+  context.router.when_current(held->deadline, [&context, held, respond = std::move(respond)](
+                                                  const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    serve_current_documents(context, held, std::move(respond));
   });
 }
 

@@ -58,7 +58,7 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
   // Clients must not make this node connect to arbitrary addresses.
   if (!is_member_address(context, target)) {
     return respond(
-        failure(Error(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target))));
+        failure(Errc::kNotLeader, fmt::format("node {} knows no node at {}", node, target)));
   }
   if (const auto charged = charge_forwarded_append(context, call); !charged)
     return respond(failure(charged.error()));
@@ -81,8 +81,8 @@ void forward_request(const ServiceContext& context, Call call, Respond respond) 
                 back = std::make_shared<Respond>(std::move(respond))](net::CallResult result) {
     if (result.error && !result.response.has_failure()) {
       return (*back)(
-          failure(Error(result.maybe_processed ? no_response_code : code_if_unsent(*result.error),
-                        fmt::format("forwarded by node {}: {}", node, result.error->message()))));
+          failure(result.maybe_processed ? no_response_code : code_if_unsent(*result.error),
+                  fmt::format("forwarded by node {}: {}", node, result.error->message())));
     }
     // The other node has released the records, and they may wait here for the connection's turn.
     if (memory) {

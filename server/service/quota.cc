@@ -42,7 +42,7 @@ std::uint64_t rate_of(const User& user, Flow flow) {
 ServiceReply retry_after(Duration wait, std::string_view reason) {
   const std::int64_t wait_ms = std::chrono::ceil<std::chrono::milliseconds>(wait).count();
   ServiceReply refused =
-      failure(Error(Errc::kOverloaded, fmt::format("{}; retry in {} ms", reason, wait_ms)));
+      failure(Errc::kOverloaded, fmt::format("{}; retry in {} ms", reason, wait_ms));
   refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
   return refused;
 }
@@ -86,13 +86,8 @@ std::optional<ServiceReply> enforce_rate_quota(const ServiceContext& context, Ca
                                     writes ? call.payload.size() : 0, wait_max);
   if (wait > Duration::zero()) call.not_before = now + wait;
   if (wait <= wait_max) return std::nullopt;
-  const std::int64_t wait_ms = std::chrono::ceil<std::chrono::milliseconds>(wait).count();
-  ServiceReply refused =
-      failure(Error(Errc::kOverloaded,
-                    fmt::format("this user has exceeded its {} quota on this node; retry in {} ms",
-                                writes ? "write" : "read", wait_ms)));
-  refused.response.mutable_failure()->set_retry_ms(static_cast<std::uint32_t>(wait_ms));
-  return refused;
+  return retry_after(wait, fmt::format("this user has exceeded its {} quota on this node",
+                                       writes ? "write" : "read"));
 }
 
 void charge_bytes(const ServiceContext& context, const Caller& caller, Flow flow,

@@ -69,16 +69,6 @@ void encode_read(ReadOutcome outcome, Payload counts, wire::ReadReply& reply,
   payload.push_back(std::move(counts));
 }
 
-namespace {
-
-ServiceReply encode(const OffsetsOutcome& outcome, WallTime now) {
-  ServiceReply result;
-  encode_offsets(outcome, now, *result.response.mutable_offsets());
-  return result;
-}
-
-}  // namespace
-
 void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsReply& reply) {
   reply.set_start_offset(outcome.bounds.start.value());
   reply.set_watermark(outcome.bounds.next.value());
@@ -152,9 +142,12 @@ void serve_offsets(const Router& router, GroupId group, const wire::OffsetsReque
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();
   request.with_splits = wanted.with_splits();
-  auto reply = reply_with<OffsetsOutcome>(
-      std::move(respond),
-      [&router](const OffsetsOutcome& outcome) { return encode(outcome, router.now().wall); });
+  auto reply =
+      reply_with<OffsetsOutcome>(std::move(respond), [&router](const OffsetsOutcome& outcome) {
+        ServiceReply result;
+        encode_offsets(outcome, router.now().wall, *result.response.mutable_offsets());
+        return result;
+      });
   router.on_group(group, std::move(reply), [request](DataGroup& data, auto back) {
     data.offsets(request, std::move(back));
   });
@@ -260,11 +253,11 @@ void read(const Router& router, Group& group, const wire::ReadGroupRequest& want
 ServiceReply sign_backup_digest(const NodeInfo& info, const std::string& digest) {
   constexpr std::size_t kSha256Bytes = 32;
   if (digest.size() != kSha256Bytes) {
-    return failure(Error(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes"));
+    return failure(Errc::kInvalidArgument, "the digest of a backup must have 32 bytes");
   }
   std::string signature = info.sign_backup(digest);
   if (signature.empty()) {
-    return failure(Error(Errc::kUnavailable, "cannot sign the backup: this node has no token yet"));
+    return failure(Errc::kUnavailable, "cannot sign the backup: this node has no token yet");
   }
   ServiceReply result;
   result.response.mutable_read_group()->set_signature(std::move(signature));
@@ -284,10 +277,10 @@ void serve_tier_probe(const ServiceContext& context, const Call& call,
   }
   const auto record = std::make_shared<schema::BundleRecord>();
   if (!parse_proto(*record, probe.sublist()))
-    return (*back)(failure(Error(Errc::kInvalidArgument, "the probe of the tier is malformed")));
+    return (*back)(failure(Errc::kInvalidArgument, "the probe of the tier is malformed"));
   // The others refer the client to a new node before it has received the metadata that lists it.
   if (unasked.empty())
-    return (*back)(failure(Error(Errc::kUnavailable, "the list of nodes is outdated; retry")));
+    return (*back)(failure(Errc::kUnavailable, "the list of nodes is outdated; retry"));
   // The choice varies, so that the client gets past a node that is down, or whose store hangs.
   const auto any = static_cast<std::size_t>(to_micros(router.now().wall)) % unasked.size();
   const Refusal referral{.error = Error(Errc::kNotLeader, "too few nodes respond"),
@@ -331,13 +324,13 @@ void serve_tier(const ServiceContext& context, const Call& call, Respond respond
   // The backup has seen the level in the metadata, so this node is about to reach it.
   if (const auto level = context.metadata.require_feature_level(kTieringLevel, "tiered storage");
       !level)
-    return respond(failure(Error(Errc::kUnavailable, level.error().message())));
+    return respond(failure(Errc::kUnavailable, level.error().message()));
   const Bytes bytes = request.publish().empty() ? call.payload.bytes()
                                                 : std::as_bytes(std::span(request.publish()));
   schema::PublishBundles command;
   if (bytes.size() > GroupBackupReader::kBytesMax || !parse_proto(command, bytes))
     return respond(
-        failure(Error(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB")));
+        failure(Errc::kInvalidArgument, "the publication is malformed, or exceeds 4 MiB"));
   if (request.has_tier_from()) {
     auto listed =
         reply_with<schema::BundleList>(std::move(respond), [](const schema::BundleList& page) {

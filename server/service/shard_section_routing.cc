@@ -85,9 +85,9 @@ ServiceReply reply_of(net::CallResult result, GroupId group, const std::string& 
     std::string reason = result.error->message();
     if (!reason.contains(local_reason))
       reason = fmt::format("{}; from the leader: {}", local_reason, reason);
-    ServiceReply failed = failure(Error(
+    ServiceReply failed = failure(
         Errc::kUnavailable,
-        fmt::format("in group {}, which has records of this shard: {}", group.value(), reason)));
+        fmt::format("in group {}, which has records of this shard: {}", group.value(), reason));
     // A final attempt with no time left would blame the wrong group.
     failed.response.mutable_failure()->set_retry_ms(
         static_cast<std::uint32_t>(to_millis(2 * kRelayMargin)));
@@ -97,7 +97,7 @@ ServiceReply reply_of(net::CallResult result, GroupId group, const std::string& 
   std::size_t at = 0;
   for (const wire::BatchInfo& batch : outcome.response.read().batches()) {
     if (batch.bytes() > result.payload.size() - at) {
-      return failure(Error(Errc::kProtocol, "the reply of another node lacks batches"));
+      return failure(Errc::kProtocol, "the reply of another node lacks batches");
     }
     outcome.payload.push_back(result.payload.slice(at, batch.bytes()));
     at += batch.bytes();
@@ -189,7 +189,7 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         [this, then = std::move(then)](ServiceReply end) {
           if (end.response.has_failure()) return respond_(std::move(end));
           if (!end.response.offsets().sealed()) return then(std::move(end));
-          respond_(failure(Error(Errc::kUnavailable, "the shard has just moved; retry")));
+          respond_(failure(Errc::kUnavailable, "the shard has just moved; retry"));
         });
   }
 
@@ -285,9 +285,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
       const std::uint64_t before = request_.trim().before_offset();
       const std::uint64_t watermark = end.response.offsets().watermark();
       if (before <= watermark) return trim_from(0);
-      ServiceReply refused = failure(Error(
+      ServiceReply refused = failure(
           Errc::kOffsetOutOfRange,
-          fmt::format("offset {} is above the end, {}: nothing was trimmed", before, watermark)));
+          fmt::format("offset {} is above the end, {}: nothing was trimmed", before, watermark));
       refused.response.mutable_failure()->set_start_offset(sections_.front().first.value());
       refused.response.mutable_failure()->set_next_offset(watermark);
       respond_(std::move(refused));
@@ -305,9 +305,9 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
         sections_[index], std::move(request), [](const wire::Response&) { return true; },
         [this, index, before, end](ServiceReply outcome) {
           if (outcome.response.has_failure()) {
-            return respond_(
-                failure(Error(Errc::kUnknownOutcome, "the shard may be trimmed in part: " +
-                                                         outcome.response.failure().message())));
+            return respond_(failure(
+                Errc::kUnknownOutcome,
+                "the shard may be trimmed in part: " + outcome.response.failure().message()));
           }
           // If this one is empty, the start lies in a later one.
           // It is empty, too, if it ends below `before`: its last records were lost.
@@ -348,8 +348,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
           if (!erased_some_ && code_of(outcome) != Errc::kUnavailable) {
             return respond_(std::move(outcome));
           }
-          respond_(failure(Error(Errc::kUnknownOutcome, "the records may be erased in part: " +
-                                                            outcome.response.failure().message())));
+          respond_(failure(Errc::kUnknownOutcome, "the records may be erased in part: " +
+                                                      outcome.response.failure().message()));
         });
   }
 
@@ -464,7 +464,7 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
                         const auto now = confirmed ? sections_if_moved(router, shard)
                                                    : std::vector<net::Section>();
                         if (!now.empty() && now.back().number > newest.number) {
-                          outcome = failure(Error(Errc::kNotLeader, "the shard has moved"));
+                          outcome = failure(Errc::kNotLeader, "the shard has moved");
                         }
                         respond(for_shard(router, shard, newest, std::move(outcome)));
                       });
@@ -484,9 +484,8 @@ void serve_in_sections(const Router& router, Call call, Respond respond) {
                                                       std::move(respond))
                      ->begin();
                }
-               respond(sealed
-                           ? failure(Error(Errc::kUnavailable, "the shard has just moved; retry"))
-                           : std::move(outcome));
+               respond(sealed ? failure(Errc::kUnavailable, "the shard has just moved; retry")
+                              : std::move(outcome));
              });
 }
 

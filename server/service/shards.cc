@@ -132,11 +132,6 @@ void serve_load(const ServiceContext& context, const Call& call, Respond respond
                 });
 }
 
-ServiceReply not_leader(MetaGroup& meta) {
-  return failure(
-      Refusal{.error = meta.replica().refusal(), .leader = meta.replica().other_leader()});
-}
-
 // A manual move, run on the metadata leader. It first checks both groups, so that the user
 // immediately learns of any obstacle. Then it plans the move and waits for the new section.
 class Move : public std::enable_shared_from_this<Move> {
@@ -150,7 +145,7 @@ class Move : public std::enable_shared_from_this<Move> {
         respond_(std::move(respond)) {}
 
   void begin(MetaGroup& meta) {
-    if (!meta.replica().admitting()) return respond_(not_leader(meta));
+    if (!meta.replica().admitting()) return respond_(failure(meta.not_admitting()));
     table_ = router_.table();
     stream_ = table_->find(request_.stream());
     if (const auto checked = check(); !checked) return respond_(failure(checked.error()));
@@ -188,11 +183,11 @@ class Move : public std::enable_shared_from_this<Move> {
     call.done = [self = shared_from_this(), group,
                  then = std::move(then)](const net::CallResult& result) {
       if (!result.error) return then(result.response);
-      ServiceReply refused = failure(
-          Error(result.error->may_retry() || result.error->outcome_unknown() ? Errc::kUnavailable
-                                                                             : result.error->code(),
-                fmt::format("group {} is not ready for the move: {}", group.value(),
-                            result.error->message())));
+      ServiceReply refused = failure(result.error->may_retry() || result.error->outcome_unknown()
+                                         ? Errc::kUnavailable
+                                         : result.error->code(),
+                                     fmt::format("group {} is not ready for the move: {}",
+                                                 group.value(), result.error->message()));
       // A final attempt with no time left would blame the wrong group.
       refused.response.mutable_failure()->set_retry_ms(
           static_cast<std::uint32_t>(to_millis(2 * kBeforeDeadline)));
@@ -228,10 +223,10 @@ class Move : public std::enable_shared_from_this<Move> {
     if (newest.number > from_.number && newest.group == to_) return reply(newest, true);
     const net::PlannedMove* const planned = stream->plan(shard());
     if (newest.number > from_.number || planned == nullptr || planned->to != to_) {
-      return respond_(failure(Error(
+      return respond_(failure(
           Errc::kInvalidArgument,
           fmt::format("the move was withdrawn, or another one came first: {}/{} is in group {}",
-                      stream->name, request_.shard(), newest.group.value()))));
+                      stream->name, request_.shard(), newest.group.value())));
     }
     const MonotonicTime until = deadline_ - kBeforeDeadline;
     meta.when_changed({.above = table->epoch(),
@@ -246,11 +241,11 @@ class Move : public std::enable_shared_from_this<Move> {
   }
 
   void give_up() {
-    respond_(failure(Error(
+    respond_(failure(
         Errc::kUnknownOutcome,
         fmt::format("the move is planned, but group {} or {} is too slow. It is withdrawn after a "
                     "minute, or by '--to {}'",
-                    from_.group.value(), to_.value(), from_.group.value()))));
+                    from_.group.value(), to_.value(), from_.group.value())));
   }
 
   void reply(const net::Section& section, bool moved, bool withdrawn = false) {
@@ -279,15 +274,13 @@ class Move : public std::enable_shared_from_this<Move> {
 
 void serve_balance(const ServiceContext& context, const wire::BalancerRequest& params,
                    MonotonicTime deadline, MetaGroup& meta, Respond respond) {
-  if (!meta.replica().admitting()) return respond(not_leader(meta));
-  auto describe = [&context, &meta, respond = std::move(respond)](
-                      const std::expected<Done, Refusal>& changed) mutable {
-    if (!changed) return respond(failure(changed.error()));
+  if (!meta.replica().admitting()) return respond(failure(meta.not_admitting()));
+  auto describe = reply_with<Done>(std::move(respond), [&context, &meta](Done /*done*/) {
     ServiceReply response;
     *response.response.mutable_shards()->mutable_balance() =
         context.balancer->describe(context, meta);
-    respond(std::move(response));
-  };
+    return response;
+  });
   if (!params.has_on() || params.on() == meta.moves().balance_on()) return describe(Done{});
   meta.change_moves(encode_balance(params.on()), deadline, std::move(describe));
 }
@@ -298,7 +291,7 @@ void serve_shards(const ServiceContext& context, const Call& call, Respond respo
   const wire::ShardsRequest& request = call.request.shards();
   if (request.has_load()) return serve_load(context, call, std::move(respond));
   if (!request.has_move() && !request.has_balance()) {
-    return respond(failure(Error(Errc::kUnsupported, "this server does not support the request")));
+    return respond(failure(Errc::kUnsupported, "this server does not support the request"));
   }
   with_metadata(
       context.router, call.deadline, std::move(respond),
@@ -330,11 +323,7 @@ void serve_section(const ServiceContext& context, Call call, Respond respond) {
       (*back)(std::move(response));
     });
   }
-  auto reply = reply_with<Done>(std::move(respond), [](Done /*done*/) {
-    ServiceReply response;
-    response.response.mutable_section();
-    return response;
-  });
+  auto reply = acknowledge(std::move(respond), &wire::Response::mutable_section);
   const GroupId group(call.request.group());
   const MonotonicTime deadline = call.deadline;
   if (group == kMetaGroup) {

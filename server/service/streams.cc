@@ -103,6 +103,14 @@ void encode_status(const std::expected<ShardStatusOutcome, Refusal>& outcome, st
   compaction.set_running_offset(running->from.value());
 }
 
+ServiceReply encode_created(const CreateStreamOutcome& made) {
+  ServiceReply result;
+  wire::CreateStreamReply& reply = *result.response.mutable_create_stream();
+  encode_stream(made.stream, *reply.mutable_stream());
+  reply.set_existed(made.existed);
+  return result;
+}
+
 }  // namespace
 
 void serve_create_stream(const Router& router, const Call& call, Respond respond) {
@@ -114,19 +122,11 @@ void serve_create_stream(const Router& router, const Call& call, Respond respond
                               .for_logs = wanted.for_logs(),
                               .for_pushes = wanted.for_pushes(),
                               .from_kafka = wanted.from_kafka()};
-  router.on_meta(call.audit, [request = std::move(request),
-                              respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.create_stream(request,
-                       [respond = std::move(respond)](
-                           const std::expected<CreateStreamOutcome, Refusal>& made) mutable {
-                         if (!made) return respond(failure(made.error()));
-                         ServiceReply result;
-                         wire::CreateStreamReply& reply = *result.response.mutable_create_stream();
-                         encode_stream(made->stream, *reply.mutable_stream());
-                         reply.set_existed(made->existed);
-                         respond(std::move(result));
-                       });
-  });
+  auto reply = reply_with<CreateStreamOutcome>(std::move(respond), encode_created);
+  router.on_meta(call.audit,
+                 [request = std::move(request), reply = std::move(reply)](MetaGroup& meta) mutable {
+                   meta.create_stream(request, std::move(reply));
+                 });
 }
 
 void serve_list_streams(const Router& router, const AccessPolicy& access, const Call& call,
@@ -162,10 +162,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
   };
   // The first page has waited already.
   if (!call.request.list_streams().after().empty()) return list({});
-  router.on_meta(
-      [by, account = call.account.name, list = std::move(list)](MetaGroup& meta) mutable {
-        meta.when_current(by, meta.env().sliced(std::move(account), std::move(list)));
-      });
+  router.when_current_for(call.account.name, by, std::move(list));
 }
 
 namespace {
@@ -282,12 +279,11 @@ void describe_known(const Router& router, const wire::DescribeStreamRequest& req
   const auto table = router.table();
   const net::StreamRoute* stream = table->find_even_deleted(name);
   if (stream == nullptr) {
-    return respond(
-        failure(Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", name))));
+    return respond(failure(Errc::kNotFound, fmt::format("stream '{}' does not exist", name)));
   }
   if (request.has_shard() && request.shard() >= stream->shards.size()) {
-    return respond(failure(
-        Error(Errc::kNotFound, fmt::format("stream '{}' has no shard {}", name, request.shard()))));
+    return respond(failure(Errc::kNotFound,
+                           fmt::format("stream '{}' has no shard {}", name, request.shard())));
   }
   auto description = std::make_shared<Description>();
   if (request.has_shard()) description->wanted = request.shard();
@@ -334,14 +330,12 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
     return describe_known(router, request, call.account.name, std::move(respond));
   }
   // Only up-to-date metadata may report that a stream does not exist.
-  router.on_meta([&router, request, deadline = call.deadline, account = call.account.name,
-                  respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, [&router, request, account, respond = std::move(respond)](
-                                    const Result<void>& current) mutable {
-      if (!current) return respond(failure(current.error()));
-      describe_known(router, request, account, std::move(respond));
-    });
-  });
+  router.when_current(call.deadline,
+                      [&router, request, account = call.account.name,
+                       respond = std::move(respond)](const Result<void>& current) mutable {
+                        if (!current) return respond(failure(current.error()));
+                        describe_known(router, request, account, std::move(respond));
+                      });
 }
 
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
@@ -351,9 +345,9 @@ void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wa
   if (const net::StreamRoute* const stream = table->find(shard.stream);
       stream != nullptr && is_compacted(*stream)) {
     return respond(
-        failure(Error(Errc::kInvalidArgument,
-                      fmt::format("stream '{}' has cleanup.policy=compact, so it cannot be trimmed",
-                                  stream->name))));
+        failure(Errc::kInvalidArgument,
+                fmt::format("stream '{}' has cleanup.policy=compact, so it cannot be trimmed",
+                            stream->name)));
   }
   TrimCause cause{.kind = TrimCause::Kind::kRequest};
   if (account == kEvictionAccount) {
@@ -395,17 +389,12 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(request.shard.stream);
       stream != nullptr && requires_keys(*stream)) {
-    return respond(failure(Error(
+    return respond(failure(
         Errc::kInvalidArgument,
         fmt::format("cleanup.policy of '{}' includes compact, so its records cannot be erased",
-                    stream->name))));
+                    stream->name)));
   }
-  auto reply = reply_with<Done>(std::move(respond), [](Done /*done*/) {
-    ServiceReply result;
-    result.response.mutable_erase();
-    return result;
-  });
-  router.on_group(group, std::move(reply),
+  router.on_group(group, acknowledge(std::move(respond), &wire::Response::mutable_erase),
                   [request](DataGroup& data, auto back) { data.erase(request, std::move(back)); });
 }
 
@@ -468,9 +457,9 @@ void change_unless_shard_objects(const Router& router,
   offsets.set_with_bytes(true);
   query.done = [&router, updated, shard, call, back](const net::CallResult& result) {
     if (result.error) {
-      return (*back)(failure(
-          Error(Errc::kUnavailable, fmt::format("cannot check the state of {}/{}: {}",
-                                                updated->name, shard, result.error->message()))));
+      return (*back)(
+          failure(Errc::kUnavailable, fmt::format("cannot check the state of {}/{}: {}",
+                                                  updated->name, shard, result.error->message())));
     }
     const wire::OffsetsReply& reply = result.response.offsets();
     std::string objection;
@@ -485,7 +474,7 @@ void change_unless_shard_objects(const Router& router,
           "moving to another group; create a new stream",
           updated->name, shard);
     }
-    if (!objection.empty()) return (*back)(failure(Error(Errc::kInvalidArgument, objection)));
+    if (!objection.empty()) return (*back)(failure(Errc::kInvalidArgument, objection));
     change_unless_shard_objects(router, updated, shard + 1, call, back);
   };
   // Half of the time remains for the reply, so that the client learns that nothing has changed.
@@ -554,7 +543,7 @@ void preview_deletion(const Router& router, MetaGroup& meta, const DeleteStreamR
     const net::StreamRoute* const stream = table->find_even_deleted(request.name);
     if (stream == nullptr) {
       return respond(
-          failure(Error(Errc::kNotFound, fmt::format("stream '{}' does not exist", request.name))));
+          failure(Errc::kNotFound, fmt::format("stream '{}' does not exist", request.name)));
     }
     const auto wait = meta.deleter().wait_for(request);
     respond(deletion_reply(stream->id, stream->name,
@@ -590,29 +579,25 @@ void serve_delete_stream(const Router& router, const Call& call, Respond respond
   router.on_meta(call.audit, [&router, request = std::move(request), dry_run = wanted.dry_run(),
                               respond = std::move(respond)](MetaGroup& meta) mutable {
     if (dry_run) return preview_deletion(router, meta, request, std::move(respond));
-    meta.deleter().remove(request,
-                          [name = request.name, respond = std::move(respond)](
-                              const std::expected<StreamDeleted, Refusal>& deleted) mutable {
-                            respond(deleted ? deletion_reply(deleted->id, name, deleted->pending)
-                                            : failure(deleted.error()));
-                          });
+    const auto encode = [name = request.name](const StreamDeleted& deleted) {
+      return deletion_reply(deleted.id, name, deleted.pending);
+    };
+    meta.deleter().remove(request, reply_with<StreamDeleted>(std::move(respond), encode));
   });
 }
 
 void serve_undo_stream(const Router& router, const Call& call, Respond respond) {
-  Reply<StreamUndone> done = [&router, respond = std::move(respond)](
-                                 const std::expected<StreamUndone, Refusal>& undone) mutable {
-    if (!undone) return respond(failure(undone.error()));
+  auto done = reply_with<StreamUndone>(std::move(respond), [&router](const StreamUndone& undone) {
     // This runs while the command is applied, so the table has both streams.
     const auto table = router.table();
     ServiceReply result;
     wire::UndoStreamReply& reply = *result.response.mutable_undo_stream();
-    encode_stream(*table->find(undone->id), *reply.mutable_stream());
-    reply.set_was_deleted(undone->was_deleted);
-    if (const net::StreamRoute* const replaced = table->find(undone->replaced))
+    encode_stream(*table->find(undone.id), *reply.mutable_stream());
+    reply.set_was_deleted(undone.was_deleted);
+    if (const net::StreamRoute* const replaced = table->find(undone.replaced))
       encode_stream(*replaced, *reply.mutable_replaced());
-    respond(std::move(result));
-  };
+    return result;
+  });
   router.on_meta(call.audit, [wanted = call.request.undo_stream(), deadline = call.deadline,
                               done = std::move(done)](MetaGroup& meta) mutable {
     meta.deleter().undo(wanted.name(), wanted.replace(), deadline, std::move(done));

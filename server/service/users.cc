@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -371,19 +372,16 @@ ServiceReply list_of(const ServiceContext& context, const Caller& caller,
 }
 
 void list_users(const ServiceContext& context, const Call& call, Respond respond) {
-  context.router.on_meta([&context, caller = call.caller, request = call.request.users(),
-                          deadline = call.deadline,
-                          respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(deadline, [&context, caller, request, respond = std::move(respond)](
-                                    const Result<void>& current) mutable {
-      respond(current ? list_of(context, caller, request) : failure(current.error()));
-    });
-  });
+  context.router.when_current(
+      call.deadline, [&context, caller = call.caller, request = call.request.users(),
+                      respond = std::move(respond)](const Result<void>& current) mutable {
+        respond(current ? list_of(context, caller, request) : failure(current.error()));
+      });
 }
 
 ServiceReply preview_user_change(const ServiceContext& context, const wire::UsersRequest& request) {
   if (!request.has_set() && !request.has_set_role()) {
-    return failure(Error(Errc::kInvalidArgument, "only `set` and `set_role` have a dry run"));
+    return failure(Errc::kInvalidArgument, "only `set` and `set_role` have a dry run");
   }
   const Result<User> user = request.has_set() ? decode_user(request.set())
                                               : decode_user(request.set_role(), UserKind::kRole);
@@ -394,31 +392,28 @@ ServiceReply preview_user_change(const ServiceContext& context, const wire::User
   return result;
 }
 
+ServiceReply encode_changed(const Change& change, const std::string& cluster_key,
+                            const MetadataCache::UsersPtr& users) {
+  ServiceReply result;
+  wire::UsersReply& reply = *result.response.mutable_users();
+  const User* const external = change.identity ? users->find_external(*change.identity) : nullptr;
+  const auto user = users->find(external != nullptr ? external->name : change.user);
+  if (user != users->end()) encode_user(user->second, *reply.add_users());
+  reply.set_key(change.key);
+  reply.set_cluster_key(cluster_key);
+  return result;
+}
+
 void propose_user_change(const ServiceContext& context, const Call& call, Respond respond) {
-  const NodeInfo& info = context.info;
-  const Router& router = context.router;
   auto change = change_of(context, call);
   if (!change) return respond(failure(change.error()));
-  router.on_meta(call.audit, [change = std::move(*change), cluster_key = info.cluster_key(),
-                              deadline = call.deadline,
-                              respond = std::move(respond)](MetaGroup& meta) mutable {
-    Payload command = std::move(change.command);
-    meta.change_users(std::move(command), deadline,
-                      [change = std::move(change), cluster_key = std::move(cluster_key),
-                       respond = std::move(respond)](
-                          const std::expected<MetadataCache::UsersPtr, Refusal>& users) mutable {
-                        if (!users) return respond(failure(users.error()));
-                        ServiceReply result;
-                        wire::UsersReply& reply = *result.response.mutable_users();
-                        const User* const external =
-                            change.identity ? (*users)->find_external(*change.identity) : nullptr;
-                        const auto user =
-                            (*users)->find(external != nullptr ? external->name : change.user);
-                        if (user != (*users)->end()) encode_user(user->second, *reply.add_users());
-                        reply.set_key(std::move(change.key));
-                        reply.set_cluster_key(std::move(cluster_key));
-                        respond(std::move(result));
-                      });
+  Payload command = std::move(change->command);
+  auto reply = reply_with<MetadataCache::UsersPtr>(
+      std::move(respond),
+      std::bind_front(encode_changed, *std::move(change), context.info.cluster_key()));
+  context.router.on_meta(call.audit, [command = std::move(command), deadline = call.deadline,
+                                      reply = std::move(reply)](MetaGroup& meta) mutable {
+    meta.change_users(std::move(command), deadline, std::move(reply));
   });
 }
 
@@ -435,13 +430,10 @@ void serve_users(const ServiceContext& context, const Call& call, Respond respon
     return propose_user_change(context, call, std::move(respond));
   }
   // These commands are derived from the table, so it must be current.
-  context.router.on_meta([&context, held = std::make_shared<const Call>(call),
-                          respond = std::move(respond)](MetaGroup& meta) mutable {
-    meta.when_current(held->deadline, [&context, held, respond = std::move(respond)](
-                                          const Result<void>& current) mutable {
-      if (!current) return respond(failure(current.error()));
-      propose_user_change(context, *held, std::move(respond));
-    });
+  context.router.when_current(call.deadline, [&context, call, respond = std::move(respond)](
+                                                 const Result<void>& current) mutable {
+    if (!current) return respond(failure(current.error()));
+    propose_user_change(context, call, std::move(respond));
   });
 }
 

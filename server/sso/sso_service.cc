@@ -32,7 +32,6 @@
 #include "server/access/caller.h"
 #include "server/access/external_identity.h"
 #include "server/base/env.h"
-#include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/process/logging.h"
 #include "server/process/outbound_http.h"
@@ -456,8 +455,7 @@ Result<wire::UsersReply> SsoService::commit(wire::ExternalLogin login) {
 Result<void> SsoService::await_current_users() {
   const Router& router = node_.router;
   const auto current = await_callback<Result<void>>(stopping_, [&router](auto done) {
-    router.on_meta([deadline = router.now().monotonic + kCommitWithin, done = std::move(done)](
-                       MetaGroup& meta) { meta.when_current(deadline, done); });
+    router.when_current(router.now().monotonic + kCommitWithin, std::move(done));
   });
   if (current && *current) return {};
   return fail(Errc::kUnavailable, "this node cannot reach a quorum of the metadata group; retry");

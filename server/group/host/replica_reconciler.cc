@@ -19,7 +19,6 @@
 #include "server/group/host/group_files.h"
 #include "server/group/host/host_context.h"
 #include "server/group/host/hosted_group.h"
-#include "server/group/meta/meta_group.h"
 #include "server/group/router.h"
 #include "server/replica/snapshot/checkpoints.h"
 #include "storage/io/file.h"
@@ -162,11 +161,9 @@ void ReplicaReconciler::reconcile() {
   env_->wake_at(now + (soon ? kTick : kSlowTick));
   // Stale metadata may still list a replica that has since been deleted. Recreating it would bring
   // it back without its votes and records.
-  shared_.router.on_meta([this, now](MetaGroup& meta) {
-    meta.when_current(now + kTick, [this](const Result<void>& current) {
-      if (current) return step();
-      env_->wake_at(env_->now().monotonic + kRecheck);
-    });
+  shared_.router.when_current(now + kTick, [this](const Result<void>& current) {
+    if (current) return step();
+    env_->wake_at(env_->now().monotonic + kRecheck);
   });
 }
 

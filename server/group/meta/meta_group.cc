@@ -570,14 +570,13 @@ void MetaGroup::create_stream(const CreateStreamRequest& request,
   }
   // The origin only labels the stream, so a cluster that cannot store it yet does without.
   const bool from_kafka = request.from_kafka && metadata_.feature_level() >= kStreamOriginLevel;
-  propose(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka,
+  execute(encode_create_stream(request.name, settings, request.creator, pick_id(), from_kafka,
                                placement_rule(router_)),
           request.deadline,
           [this, request,
            reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const MetaOutcome& became = state_->last_outcome();
-            if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
             created(request, std::get<StreamCreated>(became).existed, std::move(reply));
           });
 }
@@ -711,12 +710,11 @@ void MetaGroup::add_node(const AddNodeRequest& request, Reply<JoinOutcome> reply
     }
     replaces = node.replica.node;
   }
-  propose(encode_add_node(request.incarnation, replaces, request.max_feature_level),
+  execute(encode_add_node(request.incarnation, replaces, request.max_feature_level),
           request.deadline,
           [this, reply = std::move(reply)](const std::expected<Done, Refusal>& outcome) mutable {
             if (!outcome) return reply(std::unexpected(outcome.error()));
             const MetaOutcome& became = state_->last_outcome();
-            if (const auto* error = std::get_if<Error>(&became)) return reply(refuse(*error));
             JoinOutcome joined{.cluster = identity_.cluster,
                                .node = std::get<NodeAdded>(became).id,
                                .first_members = identity_.members,
