@@ -124,18 +124,17 @@ HostedGroup* Router::hosted_group(GroupId group) const {
   return found == groups->end() ? nullptr : found->second;
 }
 
-std::optional<NodeId> Router::meta_leader() const {
-  const Group* const meta = meta_->group();
-  return meta == nullptr ? std::nullopt : meta->leader();
+std::optional<NodeId> Router::known_leader(GroupId group) const {
+  const HostedGroup* const hosted = hosted_group(group);
+  const Group* const local = hosted == nullptr ? nullptr : hosted->group();
+  return local == nullptr ? std::nullopt : local->leader();
 }
 
 Now Router::now() const { return meta_->env().now(); }
 
 std::optional<NodeId> Router::fitter_leader(GroupId group) const {
   if (fitness_->rank() == kRankFit) return std::nullopt;
-  const HostedGroup* const hosted = hosted_group(group);
-  const Group* const local = hosted == nullptr ? nullptr : hosted->group();
-  const auto leader = local == nullptr ? std::nullopt : local->leader();
+  const auto leader = known_leader(group);
   return leader && leader != node_ && fitness_->ranks_below(*leader) ? leader : std::nullopt;
 }
 

@@ -128,8 +128,9 @@ class Router {
   void set_hosted_groups(HostedGroupsPtr hosted_groups) EXCLUDES(mutex_);
   // Returns the HostedGroup of any group, including the metadata group. Null if this node has none.
   [[nodiscard]] HostedGroup* hosted_group(GroupId group) const EXCLUDES(mutex_);
-  // The leader of the metadata group, if this node knows it.
-  [[nodiscard]] std::optional<NodeId> meta_leader() const;
+  // The leader of `group`, if this node has a replica that knows it.
+  [[nodiscard]] std::optional<NodeId> known_leader(GroupId group) const;
+  [[nodiscard]] std::optional<NodeId> meta_leader() const { return known_leader(kMetaGroup); }
   // Returns the leader of `group` if the local replica follows it, and this node is less fit. Such
   // a replica may lag without bound, so readers should move.
   [[nodiscard]] std::optional<NodeId> fitter_leader(GroupId group) const;

@@ -27,8 +27,6 @@
 #include "server/base/env.h"
 #include "server/base/stream_validation.h"
 #include "server/consumers/coordinator.h"
-#include "server/group/group.h"
-#include "server/group/host/hosted_group.h"
 #include "server/kafka/broker.h"
 #include "server/kafka/handlers.h"
 #include "server/kafka/protocol/codec.h"
@@ -150,13 +148,9 @@ void discover_leader(Exchange& exchange, GroupId group) {
 }
 
 std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
-  std::optional<NodeId> leader;
-  if (const HostedGroup* const hosted_group = exchange.router().hosted_group(group);
-      hosted_group == nullptr) {
-    leader = exchange.broker().leaders.get(group);
-  } else if (const Group* const local_group = hosted_group->group()) {
-    leader = local_group->leader();
-  }
+  std::optional<NodeId> leader = exchange.router().hosted_group(group) == nullptr
+                                     ? exchange.broker().leaders.get(group)
+                                     : exchange.router().known_leader(group);
   // A replica that has halted, or has lost its link to the leader, knows less than the other nodes.
   const NodeFitness& fitness = exchange.router().fitness();
   if (!leader && fitness.rank() != kRankFit) leader = fitness.leader_of(group);

@@ -20,9 +20,7 @@
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
 #include "server/base/waiters.h"
-#include "server/group/group.h"
 #include "server/group/host/cluster_bootstrap.h"
-#include "server/group/host/hosted_group.h"
 #include "server/group/meta/meta_group.h"
 #include "server/group/meta/replica_allocator.h"
 #include "server/group/requests.h"
@@ -47,13 +45,10 @@ void serve_routing(const Router& router, const AddressOf& address_of, Respond re
   for (const GroupId group : table->groups()) {
     wire::GroupRoute& route = *reply.add_groups();
     route.set_group(group.value());
-    const HostedGroup* const hosted_group = router.hosted_group(group);
-    const Group* const local_group = hosted_group == nullptr ? nullptr : hosted_group->group();
+    route.set_elsewhere(router.hosted_group(group) == nullptr);
     // A node that has the group knows its leader.
-    const auto leader = hosted_group == nullptr  ? router.other_replica_node(group)
-                        : local_group != nullptr ? local_group->leader()
-                                                 : std::nullopt;
-    route.set_elsewhere(hosted_group == nullptr);
+    const auto leader =
+        route.elsewhere() ? router.other_replica_node(group) : router.known_leader(group);
     if (!leader) continue;
     if (auto address = address_of(*leader)) route.set_leader(*std::move(address));
   }

@@ -20,8 +20,6 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/group.h"
-#include "server/group/host/hosted_group.h"
 #include "server/group/requests.h"
 #include "server/group/router.h"
 #include "server/group/tier_usage.h"
@@ -370,9 +368,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
 };
 
 std::optional<NodeId> leader_or_holder(const Router& router, GroupId group) {
-  const HostedGroup* const hosted_group = router.hosted_group(group);
-  if (hosted_group == nullptr) return router.other_replica_node(group);
-  return hosted_group->group() == nullptr ? std::nullopt : hosted_group->group()->leader();
+  return router.hosted_group(group) == nullptr ? router.other_replica_node(group)
+                                               : router.known_leader(group);
 }
 
 // The sections of a shard if it has moved, else none.
