@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -53,18 +54,19 @@ namespace {
 
 // GET /metrics. docs/operating/metrics.md describes each metric.
 
-template <class Value>
-void add_for_groups(MetricsWriter& out, const wire::StatReply& stat, Value value) {
-  for (const wire::GroupStatus& group : stat.groups()) {
-    out.add(static_cast<double>(value(group)),
-            {{.name = "group", .value = std::to_string(group.group())}});
-  }
+std::vector<MetricLabel> group_labels(const wire::GroupStatus& group) {
+  return {{.name = "group", .value = std::to_string(group.group())}};
 }
 
 void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   using Group = wire::GroupStatus;
-  out.begin(MetricType::kGauge, "raft_group_is_leader", "1 if this node leads the group");
-  add_for_groups(out, stat, [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
+  const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
+    out.begin(type, name, help);
+    for (const Group& group : stat.groups())
+      out.add(std::invoke(value, group), group_labels(group));
+  };
+  add(MetricType::kGauge, "raft_group_is_leader", "1 if this node leads the group",
+      [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
   // Non-voters never detect the loss of their leader.
   out.begin(MetricType::kGauge, "raft_group_has_leader",
             "1 if this node knows the leader of the group. Reported by voters only");
@@ -72,41 +74,31 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
                        std::ranges::count(group.learners(), stat.node_id()) == 0;
     if (!votes || !group.corruption().empty()) continue;
-    out.add(group.has_leader() ? 1 : 0,
-            {{.name = "group", .value = std::to_string(group.group())}});
+    out.add(group.has_leader() ? 1 : 0, group_labels(group));
   }
-  out.begin(MetricType::kGauge, "raft_group_term", "Current Raft term of the group");
-  add_for_groups(out, stat, [](const Group& group) { return group.term(); });
-  out.begin(MetricType::kGauge, "raft_group_healthy",
-            "0 if the replica is corrupt or its log cannot be appended to");
-  add_for_groups(out, stat, [](const Group& group) {
-    return group.corruption().empty() && group.error().empty() ? 1 : 0;
-  });
-  out.begin(MetricType::kCounter, "raft_group_committed_entries_total",
-            "Entries that this node knows to be committed");
-  add_for_groups(out, stat, [](const Group& group) { return group.commit(); });
-  out.begin(MetricType::kGauge, "raft_group_unapplied_entries",
-            "Committed entries not yet applied");
-  add_for_groups(out, stat, [](const Group& group) {
-    return group.commit() - std::min(group.commit(), group.applied());
-  });
-  out.begin(MetricType::kGauge, "raft_group_log_bytes",
-            "Size of the log before segment compression");
-  add_for_groups(out, stat, [](const Group& group) { return group.log_bytes(); });
-  out.begin(MetricType::kGauge, "raft_group_disk_bytes",
-            "Size of the log and its search indexes on disk");
-  add_for_groups(out, stat, [](const Group& group) { return group.disk_bytes(); });
-  out.begin(MetricType::kGauge, "raft_group_waiting_segments",
-            "Segments waiting to be indexed or compressed");
-  add_for_groups(out, stat, [](const Group& group) { return group.waiting_segments(); });
-  out.begin(MetricType::kGauge, "raft_group_unpurged_segments",
-            "Segments from which erased or deleted records are still to be removed");
-  add_for_groups(out, stat, [](const Group& group) { return group.unpurged_segments(); });
-  out.begin(MetricType::kCounter, "raft_group_deleted_entries_total",
-            "Entries deleted by retention and trims");
-  add_for_groups(out, stat, [](const Group& group) {
-    return group.log_first() == 0 ? 0 : group.log_first() - 1;
-  });
+  add(MetricType::kGauge, "raft_group_term", "Current Raft term of the group", &Group::term);
+  add(MetricType::kGauge, "raft_group_healthy",
+      "0 if the replica is corrupt or its log cannot be appended to", [](const Group& group) {
+        return group.corruption().empty() && group.error().empty() ? 1 : 0;
+      });
+  add(MetricType::kCounter, "raft_group_committed_entries_total",
+      "Entries that this node knows to be committed", &Group::commit);
+  add(MetricType::kGauge, "raft_group_unapplied_entries", "Committed entries not yet applied",
+      [](const Group& group) {
+        return group.commit() - std::min(group.commit(), group.applied());
+      });
+  add(MetricType::kGauge, "raft_group_log_bytes", "Size of the log before segment compression",
+      &Group::log_bytes);
+  add(MetricType::kGauge, "raft_group_disk_bytes", "Size of the log and its search indexes on disk",
+      &Group::disk_bytes);
+  add(MetricType::kGauge, "raft_group_waiting_segments",
+      "Segments waiting to be indexed or compressed", &Group::waiting_segments);
+  add(MetricType::kGauge, "raft_group_unpurged_segments",
+      "Segments from which erased or deleted records are still to be removed",
+      &Group::unpurged_segments);
+  add(MetricType::kCounter, "raft_group_deleted_entries_total",
+      "Entries deleted by retention and trims",
+      [](const Group& group) { return group.log_first() == 0 ? 0 : group.log_first() - 1; });
 }
 
 // Only the groups with a shard of a tiered stream have values.
@@ -115,16 +107,13 @@ void add_offloading(MetricsWriter& out, const wire::StatReply& stat) {
   const auto gauge = [&](std::string_view name, std::string_view help, auto value) {
     out.begin(MetricType::kGauge, name, help);
     for (const wire::GroupStatus& group : stat.groups()) {
-      if (!group.has_tier()) continue;
-      out.add(static_cast<double>(value(group.tier())),
-              {{.name = "group", .value = std::to_string(group.group())}});
+      if (group.has_tier()) out.add(std::invoke(value, group.tier()), group_labels(group));
     }
   };
   gauge("raft_group_offloaded_bytes", "Size of the records that only the backup location has",
-        [](const Tier& tier) { return tier.offloaded_bytes(); });
+        &Tier::offloaded_bytes);
   gauge("raft_group_unpublished_bytes",
-        "Size of the records of tiered streams that wait for a backup",
-        [](const Tier& tier) { return tier.unpublished_bytes(); });
+        "Size of the records of tiered streams that wait for a backup", &Tier::unpublished_bytes);
   gauge("raft_group_unpublished_since_timestamp_seconds",
         "Unix time after which all unpublished records were appended, or 0 if there are none",
         [](const Tier& tier) { return to_seconds(Duration(tier.unpublished_since_us())); });
@@ -133,13 +122,11 @@ void add_offloading(MetricsWriter& out, const wire::StatReply& stat) {
 void add_rejections(MetricsWriter& out, const Rejections& rejections) {
   out.begin(MetricType::kCounter, "http_rejected_records_total",
             "Records in Loki, OTLP and Elasticsearch requests that were not stored")
-      .add(static_cast<double>(rejections.forbidden_records.load()),
-           {{.name = "reason", .value = "forbidden"}})
-      .add(static_cast<double>(rejections.invalid_records.load()),
-           {{.name = "reason", .value = "invalid"}});
+      .add(rejections.forbidden_records.load(), {{.name = "reason", .value = "forbidden"}})
+      .add(rejections.invalid_records.load(), {{.name = "reason", .value = "invalid"}});
   out.counter("http_rate_limited_writes_total",
               "HTTP writes refused because the user exceeded the write quota",
-              static_cast<double>(rejections.rate_limited_requests.load()));
+              rejections.rate_limited_requests.load());
 }
 
 // A node that receives no syslog has no values.
@@ -149,7 +136,7 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
     if (counters == nullptr) return;
     std::vector<MetricLabel> labels;
     if (!reason.empty()) labels.push_back({.name = "reason", .value = std::string(reason)});
-    out.add(static_cast<double>((counters->*counter).load()), labels);
+    out.add((counters->*counter).load(), labels);
   };
   out.begin(MetricType::kCounter, "syslog_stored_messages_total", "Syslog messages appended");
   add(&Counters::stored);
@@ -176,8 +163,7 @@ void add_ingest_rules(MetricsWriter& out, const NodeIngestRules::Counts& rules) 
                                            {"changed", counts.changed},
                                            {"dropped", counts.dropped},
                                            {"failed", counts.failed}}) {
-      out.add(static_cast<double>(records),
-              {{.name = "rule", .value = name}, {.name = "outcome", .value = outcome}});
+      out.add(records, {{.name = "rule", .value = name}, {.name = "outcome", .value = outcome}});
     }
   }
 }
@@ -185,9 +171,9 @@ void add_ingest_rules(MetricsWriter& out, const NodeIngestRules::Counts& rules) 
 void add_audit(MetricsWriter& out, const AuditLog* audit) {
   if (audit == nullptr) return;
   out.gauge("audit_pending_events", "Committed audit events that are not in the audit log yet",
-            static_cast<double>(audit->pending()));
+            audit->pending());
   out.counter("audit_dropped_events_total", "Audit events that this node has only counted",
-              static_cast<double>(audit->dropped()));
+              audit->dropped());
 }
 
 // `unit` is "bytes" for the pools of memory, or "slots" for the others.
@@ -199,11 +185,11 @@ void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string
   }
   out.begin(MetricType::kGauge, fmt::format("pool_capacity_{}", unit), "Capacity of the pool");
   for (const Pool* const pool : pools) {
-    out.add(static_cast<double>(pool->size()), {{.name = "pool", .value = pool->name()}});
+    out.add(pool->size(), {{.name = "pool", .value = pool->name()}});
   }
   out.begin(MetricType::kGauge, fmt::format("pool_used_{}", unit), "Amount of the pool in use");
   for (const Pool* const pool : pools) {
-    out.add(static_cast<double>(pool->used()), {{.name = "pool", .value = pool->name()}});
+    out.add(pool->used(), {{.name = "pool", .value = pool->name()}});
   }
   out.begin(MetricType::kGauge, fmt::format("pool_user_used_{}", unit),
             "Amount of the pool held by its largest users");
@@ -211,9 +197,9 @@ void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string
     for (const wire::PoolAccount& account : pool->largest()) {
       // Addresses would create an unbounded number of series.
       if (!account.is_user()) continue;
-      out.add(static_cast<double>(account.used()), {{.name = "pool", .value = pool->name()},
-                                                    {.name = "user", .value = account.name()},
-                                                    {.name = "use", .value = account.use()}});
+      out.add(account.used(), {{.name = "pool", .value = pool->name()},
+                               {.name = "user", .value = account.name()},
+                               {.name = "use", .value = account.use()}});
     }
   }
 }
@@ -236,7 +222,7 @@ void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
   const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
     out.begin(type, name, help);
     for (const Pool& pool : stat.pools()) {
-      out.add(static_cast<double>((pool.*value)()), {{.name = "pool", .value = pool.name()}});
+      out.add((pool.*value)(), {{.name = "pool", .value = pool.name()}});
     }
   };
   add_pool_usage(out, stat, "bytes");
@@ -249,50 +235,46 @@ void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
 }
 
 void add_certificate(MetricsWriter& out, const wire::StatReply& stat, const NodeInfo& info) {
-  const auto gauge = [&](std::string_view name, std::string_view help, double value) {
-    out.begin(MetricType::kGauge, name, help);
-    if (stat.has_certificate()) out.add(value);
-  };
   const wire::CertificateStatus& certificate = stat.certificate();
-  gauge("certificate_expiration_timestamp_seconds",
-        "Unix time at which the TLS certificate chain expires",
-        to_seconds(info.certificate_expiration().value_or(WallTime()).time_since_epoch()));
-  gauge("certificate_valid", "0 if the TLS certificate has expired or is not valid yet",
-        certificate.valid() ? 1 : 0);
-  gauge("certificate_warning",
-        "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
-        certificate.error().empty() ? 0 : 1);
+  out.gauge_if(stat.has_certificate(), "certificate_expiration_timestamp_seconds",
+               "Unix time at which the TLS certificate chain expires",
+               to_seconds(info.certificate_expiration().value_or(WallTime()).time_since_epoch()));
+  out.gauge_if(stat.has_certificate(), "certificate_valid",
+               "0 if the TLS certificate has expired or is not valid yet",
+               certificate.valid() ? 1 : 0);
+  out.gauge_if(stat.has_certificate(), "certificate_warning",
+               "1 if the TLS certificate is invalid, expires soon, or cannot be reloaded",
+               certificate.error().empty() ? 0 : 1);
 }
 
 void add_retained_memory(MetricsWriter& out, const wire::RetainedMemory& memory) {
   out.begin(MetricType::kGauge, "retained_memory_bytes",
             "Memory that grows with the retained data");
-  out.add(static_cast<double>(memory.segment_bytes()), {{.name = "use", .value = "segments"}});
-  out.add(static_cast<double>(memory.producer_bytes()), {{.name = "use", .value = "producers"}});
+  out.add(memory.segment_bytes(), {{.name = "use", .value = "segments"}});
+  out.add(memory.producer_bytes(), {{.name = "use", .value = "producers"}});
   out.gauge("retained_memory_limit_bytes", "The part of limits.memory for retained data",
-            static_cast<double>(memory.limit_bytes()));
+            memory.limit_bytes());
 }
 
 // A node without a disk limit has only the counter.
 void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
-  const auto gauge = [&](std::string_view name, std::string_view help, std::uint64_t value) {
-    out.begin(MetricType::kGauge, name, help);
-    if (stat.has_disk_limit()) out.add(static_cast<double>(value));
-  };
   const wire::DiskLimitStatus& limit = stat.disk_limit();
-  gauge("disk_limit_bytes", "Disk space that the logs may take (limits.disk)", limit.limit_bytes());
-  gauge("disk_limit_used_bytes", "Disk space that counts toward the limit", limit.used_bytes());
-  gauge("disk_limit_blocked", "1 if the logs exceed the limit and nothing more can be evicted",
-        limit.warning().empty() ? 0 : 1);
+  out.gauge_if(stat.has_disk_limit(), "disk_limit_bytes",
+               "Disk space that the logs may take (limits.disk)", limit.limit_bytes());
+  out.gauge_if(stat.has_disk_limit(), "disk_limit_used_bytes",
+               "Disk space that counts toward the limit", limit.used_bytes());
+  out.gauge_if(stat.has_disk_limit(), "disk_limit_blocked",
+               "1 if the logs exceed the limit and nothing more can be evicted",
+               limit.warning().empty() ? 0 : 1);
   out.counter("evicted_records_total", "Records that this node has deleted for a disk limit",
-              static_cast<double>(stat.evicted_records()));
+              stat.evicted_records());
 }
 
 void add_trims(MetricsWriter& out, const TrimCounters& trimmed) {
   out.begin(MetricType::kCounter, "deleted_records_total",
             "Records that this node has trimmed as a leader");
   for (std::size_t i = 0; i < TrimCause::kLabels.size(); ++i) {
-    out.add(static_cast<double>(trimmed.records(static_cast<TrimCause::Kind>(i))),
+    out.add(trimmed.records(static_cast<TrimCause::Kind>(i)),
             {{.name = "cause", .value = std::string(TrimCause::kLabels.at(i))}});
   }
 }
@@ -300,71 +282,62 @@ void add_trims(MetricsWriter& out, const TrimCounters& trimmed) {
 void add_tier_cache(MetricsWriter& out, const TierCache* cache) {
   const TierCache::Stats stats = cache == nullptr ? TierCache::Stats() : cache->stats();
   out.counter("tier_downloads_total",
-              "Objects that readers have requested from the backup location",
-              static_cast<double>(stats.downloads));
+              "Objects that readers have requested from the backup location", stats.downloads);
   out.counter("tier_download_failures_total", "Downloads from the backup location that failed",
-              static_cast<double>(stats.failures));
+              stats.failures);
   out.counter("tier_downloaded_bytes_total",
-              "Bytes that readers have received from the backup location",
-              static_cast<double>(stats.downloaded_bytes));
+              "Bytes that readers have received from the backup location", stats.downloaded_bytes);
   out.counter("tier_cache_hits_total", "Uses of a downloaded object after its first one",
-              static_cast<double>(stats.hits));
-  out.gauge("tier_cache_bytes", "Memory reserved for downloaded objects",
-            static_cast<double>(stats.bytes));
+              stats.hits);
+  out.gauge("tier_cache_bytes", "Memory reserved for downloaded objects", stats.bytes);
 }
 
 void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
-  const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
-    out.counter(name, help, static_cast<double>(value));
-  };
   const wire::CompactionTotals& totals = stat.compaction();
-  counter("compactions_total", "Compactions that this node has completed", totals.completed());
-  counter("compaction_failures_total", "Attempts to compact a shard that ended with an error",
-          totals.failed());
-  counter("compaction_read_bytes_total", "Bytes that compactions have read", totals.read_bytes());
-  counter("compaction_written_bytes_total", "Bytes that compactions have written",
-          totals.written_bytes());
-  counter("compaction_removed_records_total", "Records that compactions have removed",
-          totals.removed_records());
+  out.counter("compactions_total", "Compactions that this node has completed", totals.completed());
+  out.counter("compaction_failures_total", "Attempts to compact a shard that ended with an error",
+              totals.failed());
+  out.counter("compaction_read_bytes_total", "Bytes that compactions have read",
+              totals.read_bytes());
+  out.counter("compaction_written_bytes_total", "Bytes that compactions have written",
+              totals.written_bytes());
+  out.counter("compaction_removed_records_total", "Records that compactions have removed",
+              totals.removed_records());
   std::uint64_t dirty_bytes = 0;
   for (const wire::GroupStatus& group : stat.groups())
     dirty_bytes += group.compaction_dirty_bytes();
-  out.begin(MetricType::kGauge, "compaction_dirty_bytes",
-            "Bytes that are not compacted yet, in the compacted shards that this node leads");
-  out.add(static_cast<double>(dirty_bytes));
+  out.gauge("compaction_dirty_bytes",
+            "Bytes that are not compacted yet, in the compacted shards that this node leads",
+            dirty_bytes);
 }
 
 // A node that makes no backups has no values.
 void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
-  const auto gauge = [&](std::string_view name, std::string_view help, double value) {
-    out.begin(MetricType::kGauge, name, help);
-    if (stat.has_backup()) out.add(value);
-  };
   const wire::BackupStatus& backup = stat.backup();
-  gauge("backup_age_seconds", "Time since the start of the latest complete backup",
-        static_cast<double>(backup.age_ms()) / 1000);
-  gauge("backup_interval_seconds", "Configured backup interval (backup.interval)",
-        static_cast<double>(backup.every_ms()) / 1000);
-  gauge("backup_complete", "0 if the latest backup is missing records",
-        backup.missing().empty() ? 1 : 0);
-  gauge("backup_warning",
-        "1 if this node cannot access the backup store, or its last backup had warnings",
-        backup.error().empty() ? 0 : 1);
+  out.gauge_if(stat.has_backup(), "backup_age_seconds",
+               "Time since the start of the latest complete backup",
+               static_cast<double>(backup.age_ms()) / 1000);
+  out.gauge_if(stat.has_backup(), "backup_interval_seconds",
+               "Configured backup interval (backup.interval)",
+               static_cast<double>(backup.every_ms()) / 1000);
+  out.gauge_if(stat.has_backup(), "backup_complete", "0 if the latest backup is missing records",
+               backup.missing().empty() ? 1 : 0);
+  out.gauge_if(stat.has_backup(), "backup_warning",
+               "1 if this node cannot access the backup store, or its last backup had warnings",
+               backup.error().empty() ? 0 : 1);
 }
 
 void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
-  out.gauge("alert_rules", "Alert rules and metrics from logs that are not paused",
-            static_cast<double>(status.rules));
-  out.begin(MetricType::kGauge, "alert_rules_failing",
-            "Rules whose evaluation fails. Reported by the node that evaluates them");
-  if (status.evaluates) out.add(static_cast<double>(status.failing));
-  out.begin(MetricType::kGauge, "alert_evaluation_lag_seconds",
-            "Time for which the most delayed evaluation has been due. Reported by the same node");
-  if (status.evaluates) out.add(to_seconds(status.lag));
-  out.counter("alert_deliveries_total", "Requests to the receivers of alerts",
-              static_cast<double>(status.deliveries));
+  out.gauge("alert_rules", "Alert rules and metrics from logs that are not paused", status.rules);
+  out.gauge_if(status.evaluates, "alert_rules_failing",
+               "Rules whose evaluation fails. Reported by the node that evaluates them",
+               status.failing);
+  out.gauge_if(status.evaluates, "alert_evaluation_lag_seconds",
+               "Time for which the most delayed evaluation has been due. Reported by the same node",
+               to_seconds(status.lag));
+  out.counter("alert_deliveries_total", "Requests to the receivers of alerts", status.deliveries);
   out.counter("alert_delivery_failures_total", "Requests to the receivers of alerts that failed",
-              static_cast<double>(status.failed_deliveries));
+              status.failed_deliveries);
 }
 
 void add_problems(MetricsWriter& out, const HandlerContext& backend) {
@@ -447,7 +420,7 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
     const ConsumerGroup& group = list->groups[i];
     const Requirement requirement{.permission = Permission::kGroup, .name = group.name};
     if (!backend.authenticator.check(caller, requirement, Freshness::kCached)) continue;
-    out.add(static_cast<double>(group.members.size()), {label_of(group)});
+    out.add(group.members.size(), {label_of(group)});
     collect_lags(group, is_visible, lags);
     known = known && std::ranges::none_of(group.shards, [](const ConsumerGroup::Shard& shard) {
               return shard.unavailable.has_value();
@@ -459,13 +432,12 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
   known = known && std::ranges::none_of(lags, &StreamLag::partial);
   std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
   out.begin(MetricType::kGauge, "consumer_lag_records", "Records after the committed offsets");
-  for (const StreamLag& lag : lags) out.add(static_cast<double>(lag.records), lag.labels);
+  for (const StreamLag& lag : lags) out.add(lag.records, lag.labels);
   out.begin(MetricType::kGauge, "consumer_lag_seconds",
             "Age of the oldest record after the committed offsets");
   for (const StreamLag& lag : lags) out.add(to_seconds(lag.time), lag.labels);
-  out.begin(MetricType::kGauge, "consumer_lag_known",
-            "0 if the lag of a consumer group is missing or partial");
-  if (reports) out.add(known ? 1 : 0);
+  out.gauge_if(reports, "consumer_lag_known",
+               "0 if the lag of a consumer group is missing or partial", known ? 1 : 0);
 }
 
 }  // namespace
@@ -485,23 +457,22 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
             stat.max_feature_level());
   out.gauge("cluster_nodes", "Nodes in the cluster, including those that are down", nodes);
   out.counter("appended_records_total", "Records appended to the groups that this node leads",
-              static_cast<double>(stat.appended_records()));
+              stat.appended_records());
   out.counter("appended_bytes_total", "Bytes appended to the groups that this node leads",
-              static_cast<double>(stat.appended_bytes()));
+              stat.appended_bytes());
   out.counter("append_failures_total", "Appends that were refused or failed",
-              static_cast<double>(backend.latencies.append_failures.load()));
+              backend.latencies.append_failures.load());
   out.histogram("append_duration_seconds", "Time from the arrival of an append to its reply",
                 backend.latencies.append);
   out.histogram("flush_duration_seconds", "Time to write and sync a log", backend.latencies.flush);
   out.begin(MetricType::kGauge, "connections", "Open connections")
       .add(stat.connections(), {{.name = "protocol", .value = "native"}})
-      .add(static_cast<double>(backend.connections()), {{.name = "protocol", .value = "http"}});
+      .add(backend.connections(), {{.name = "protocol", .value = "http"}});
   if (backend.syslog != nullptr) {
-    out.add(static_cast<double>(backend.syslog->connections.load()),
-            {{.name = "protocol", .value = "syslog"}});
+    out.add(backend.syslog->connections.load(), {{.name = "protocol", .value = "syslog"}});
   }
   out.gauge("disk_free_bytes", "Free space on the file system of the data directory",
-            static_cast<double>(stat.disk_free_bytes()));
+            stat.disk_free_bytes());
   out.gauge("disk_full", "1 if appends are refused for lack of space", stat.disk_full() ? 1 : 0);
   out.gauge("clock_offset_seconds",
             "Offset of this node's wall clock from those of the other nodes",
@@ -513,7 +484,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_pools(out, stat);
   add_retained_memory(out, stat.retained_memory());
   out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",
-              static_cast<double>(backend.node.info.stalls()));
+              backend.node.info.stalls());
   add_cpu_limiter(out, backend.latencies.cpu_limiter);
   add_disk_limit(out, stat);
   add_trims(out, backend.node.resources.trimmed);
@@ -532,8 +503,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
                 to_seconds(backend.node.info.start_time.time_since_epoch()));
   process.counter("cpu_seconds_total", "CPU time of the process",
                   static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
-  process.gauge("resident_memory_bytes", "Resident memory of the process",
-                static_cast<double>(stat.resident_bytes()));
+  process.gauge("resident_memory_bytes", "Resident memory of the process", stat.resident_bytes());
   return Reply{.type = "text/plain; version=0.0.4", .body = out.text() + process.text()};
 }
 

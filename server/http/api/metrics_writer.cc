@@ -53,14 +53,6 @@ MetricsWriter& MetricsWriter::add(double value, const std::vector<MetricLabel>& 
   return *this;
 }
 
-void MetricsWriter::gauge(std::string_view name, std::string_view help, double value) {
-  begin(MetricType::kGauge, name, help).add(value);
-}
-
-void MetricsWriter::counter(std::string_view name, std::string_view help, double value) {
-  begin(MetricType::kCounter, name, help).add(value);
-}
-
 void MetricsWriter::histogram(std::string_view name, std::string_view help,
                               const Histogram& durations) {
   write_header(name, help, "histogram");
