@@ -185,8 +185,7 @@ std::shared_ptr<PendingHeartbeat> pending_heartbeat(Job<ConsumerGroupHeartbeat>&
   // The permissions are hashed before the filter copies the users, so that a concurrent change is
   // matched again.
   pending->params = heartbeat_params(job);
-  pending->readable =
-      visible_streams(job.router(), job.broker().node.access, job.link().caller, Permission::kRead);
+  pending->readable = job.visible(Permission::kRead);
   pending->params.matcher.match = std::bind_front(match_subscription, std::ref(*pending));
   return pending;
 }
@@ -293,13 +292,9 @@ DescribedAssignment described_shards(const ShardNames& names, const net::Routing
   return assignment;
 }
 
-StreamFilter streams_visible_to(const Exchange& exchange) {
-  return visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
-}
-
 void describe_incremental(const Exchange& exchange, const ConsumerGroupView& view,
                           DescribedGroup& response) {
-  const StreamFilter visible = streams_visible_to(exchange);
+  const StreamFilter visible = exchange.visible();
   response.state = state_of(view.phase);
   response.epoch = response.assignment_epoch = view.members.generation();
   response.assignor = view.members.protocol();
@@ -338,7 +333,7 @@ void describe_as_classic(const Exchange& exchange, const schema::ConsumerMember&
   const auto& names = member.incremental().subscription().names();
   response.data = classic_blob(ConsumerSubscription{.topics = {names.begin(), names.end()}});
   DescribedAssignment owned =
-      described_shards(member.shards(), exchange.table(), streams_visible_to(exchange));
+      described_shards(member.shards(), exchange.table(), exchange.visible());
   ConsumerAssignment assignment;
   for (auto& topic : owned.topics) {
     assignment.topics.push_back(

@@ -174,8 +174,7 @@ std::vector<ShardKey> shards_in(const std::string& assignment, const net::Routin
 
 void add_all_offsets(const Exchange& exchange, const CommittedOffsets& offsets,
                      OffsetFetch::Response::Group& response) {
-  const StreamFilter visible =
-      visible_streams(exchange.router(), exchange.broker().node.access, exchange.link().caller);
+  const StreamFilter visible = exchange.visible();
   for (const auto& [shard, committed] : offsets) {
     const net::StreamRoute* const stream = exchange.table().find_live(shard.stream);
     if (stream == nullptr || !visible(stream->name)) continue;
@@ -598,8 +597,7 @@ void serve(Job<JoinGroup>& job) {
 void serve(Job<SyncGroup>& job) {
   std::vector<Assignment> assignments;
   std::size_t remaining = Reader::kElementsMax;
-  const StreamFilter visible =
-      visible_streams(job.router(), job.broker().node.access, job.link().caller);
+  const StreamFilter visible = job.visible();
   for (SyncGroup::Part& part : job.request.assignments) {
     std::vector<ShardKey> shards =
         shards_in(part.assignment.bytes, job.table(), visible, remaining);
@@ -703,8 +701,7 @@ void serve(Job<ListGroups>& job) {
     if (job.router().hosted_group(home->shards[number]) == nullptr) continue;
     shards[home->shards[number]].push_back({.stream = home->id, .shard = ShardNumber(number)});
   }
-  const StreamFilter visible = visible_streams(job.router(), job.broker().node.access,
-                                               job.link().caller, Permission::kGroup);
+  const StreamFilter visible = job.visible(Permission::kGroup);
   for (auto& [group, here] : shards) {
     auto back = job.back<CoordinatorResult<GroupList>>(
         [&job, visible](std::optional<CoordinatorResult<GroupList>> list) {

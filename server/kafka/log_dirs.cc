@@ -50,8 +50,7 @@ LocalShards requested_shards(const Job<DescribeLogDirs>& job) {
       named[topic.name].insert(topic.partitions.begin(), topic.partitions.end());
     }
   }
-  const StreamFilter visible =
-      visible_streams(job.router(), job.broker().node.access, job.link().caller);
+  const StreamFilter visible = job.visible();
   LocalShards shards;
   job.table().visit_after({}, [&](const net::StreamRoute& stream) {
     const auto partitions = named.find(stream.name);

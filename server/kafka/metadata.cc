@@ -269,8 +269,7 @@ class Description {
            .name = kLoginWantedTopic});
       return;
     }
-    const StreamFilter visible =
-        visible_streams(job_.router(), job_.broker().node.access, job_.link().caller);
+    const StreamFilter visible = job_.visible();
     job_.table().visit_after({}, [&](const net::StreamRoute& stream) {
       if (visible(stream.name)) {
         count_bytes(stream);
@@ -295,9 +294,7 @@ class Description {
     if (stream) return count_bytes(**stream);
     topic.error = stream.error().code;
     const bool may_create =
-        job_.request.may_create &&
-        check_requirement(job_.router(), job_.broker().node.access, job_.link().caller,
-                          {.permission = Permission::kWrite, .name = name});
+        job_.request.may_create && job_.permits({.permission = Permission::kWrite, .name = name});
     if (topic.error != Code::kUnknownTopicOrPartition || !may_create) return;
     if (const auto valid = check_new_stream_name(name); !valid) {
       // The client would retry until its timeout if the topic were only unknown.

@@ -102,8 +102,7 @@ void Exchange::start() {
     const bool missing = requirement.permission != Permission::kGroup &&
                          requirement.permission != Permission::kLogin &&
                          table_->find(requirement.name) == nullptr;
-    return missing ||
-           !check_requirement(router(), broker().node.access, link_->caller, requirement);
+    return missing || !permits(requirement);
   };
   ++open_;
   if (permission_ != Permission::kNothing) {
@@ -126,8 +125,7 @@ void Exchange::start() {
 }
 
 void Exchange::confirm() {
-  auto checked = check_requirement(router(), broker().node.access, link_->caller,
-                                   {.permission = Permission::kLogin});
+  auto checked = permits({.permission = Permission::kLogin});
   confirm_refusal(
       router(), link_->caller, checked ? Error(Errc::kNotFound, {}) : std::move(checked).error(),
       MonotonicTime(), [] { return Result<void>(); },
@@ -177,7 +175,7 @@ void Exchange::stop_waiting_now() {
 
 Checked<void> Exchange::check(const Requirement& requirement) const {
   const Caller& caller = link_->caller;
-  const auto checked = check_requirement(router(), broker().node.access, caller, requirement);
+  const auto checked = permits(requirement);
   if (checked) {
     if (caller.login) note_key_use(router(), *router().metadata().users(), *caller.login);
     return {};
@@ -224,8 +222,7 @@ Checked<std::string> Exchange::topic_name(Uuid id) const {
   const std::optional<StreamId> stream_id = stream_id_of(id);
   const net::StreamRoute* const stream = stream_id ? table_->find_live(*stream_id) : nullptr;
   if (stream != nullptr &&
-      check_requirement(router(), broker().node.access, link_->caller,
-                        {.permission = Permission::kAnyPermission, .name = stream->name})) {
+      permits({.permission = Permission::kAnyPermission, .name = stream->name})) {
     return stream->name;
   }
   if (current_) return kafka_error(Code::kUnknownTopicId, "no topic has this ID");

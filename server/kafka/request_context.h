@@ -207,6 +207,14 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // Checks that the client satisfies `requirement`, and logs a refusal. If the metadata may be
   // stale, the error code is retriable.
   [[nodiscard]] Checked<void> check(const Requirement& requirement) const;
+  // Like check(), but only asks, and logs nothing.
+  [[nodiscard]] Result<void> permits(const Requirement& requirement) const {
+    return check_requirement(router(), broker().node.access, link_->caller, requirement);
+  }
+  // Returns a filter for the names on which the client has `permission`.
+  [[nodiscard]] StreamFilter visible(Permission permission = Permission::kAnyPermission) const {
+    return visible_streams(router(), broker().node.access, link_->caller, permission);
+  }
   // Returns the stream if the client has this request's permission on it.
   [[nodiscard]] Checked<const net::StreamRoute*> find_stream(const std::string& name) const;
   // Returns the name of the topic with this ID. A topic on which the client has no permission at
