@@ -89,6 +89,11 @@ struct ShardKey {
   friend constexpr auto operator<=>(const ShardKey&, const ShardKey&) = default;
 };
 
+// Returns the shard that a protobuf message names in its fields `stream` and `shard`.
+[[nodiscard]] ShardKey shard_key_of(const auto& message) {
+  return {.stream = StreamId(message.stream()), .shard = ShardNumber(message.shard())};
+}
+
 // Identifies a replica, the member of a group on one node. A node with a wiped disk has a new
 // incarnation.
 struct ReplicaId {

@@ -28,10 +28,6 @@ namespace {
 // What each subscribed stream adds to bytes(), in addition to its shards.
 constexpr std::size_t kSubscribedStreamBytes = 48;
 
-ShardKey shard_named(const schema::ShardName& name) {
-  return {.stream = StreamId(name.stream()), .shard = ShardNumber(name.shard())};
-}
-
 void name_shard(ShardKey shard, schema::ShardName& name) {
   name.set_stream(shard.stream.value());
   name.set_shard(shard.shard.value());
@@ -107,11 +103,11 @@ void IncrementalMembership::restore(const schema::ConsumerMember& stored, Monoto
   member.last_seen_at = now;
   for (const std::uint64_t id : progress.streams()) member.streams.emplace_back(id);
   for (const schema::ShardName& name : progress.target()) {
-    member.target.push_back(shard_named(name));
+    member.target.push_back(shard_key_of(name));
   }
   const int count = std::min(stored.shards_size(), progress.owned_since_size());
   for (int i = 0; i < count; ++i) {
-    const ShardKey shard = shard_named(stored.shards(i));
+    const ShardKey shard = shard_key_of(stored.shards(i));
     (i < count - progress.revoking() ? member.assigned : member.revoking).push_back(shard);
     owned_since_[shard] = progress.owned_since(i);
   }

@@ -162,7 +162,7 @@ Result<void> charge_to_group(const ServiceContext& context, const Call& call, Gr
 void serve_append(const ServiceContext& context, Call call, Respond respond) {
   const Router& router = context.router;
   const wire::AppendRequest& wanted = call.request.append();
-  const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
+  const ShardKey shard = shard_key_of(wanted);
   const auto table = router.table();
   const auto stream = find_stream(router, *table, shard, /*include_deleted=*/false);
   if (!stream)

@@ -145,7 +145,7 @@ class Bulk : public std::enable_shared_from_this<Bulk> {
   // Returns nothing if the shard must be declined. Names its group in `result` if that is another.
   std::optional<OpenSection> find(DataGroup& group, const wire::BulkShard& shard,
                                   wire::BulkResult& result) const {
-    const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+    const ShardKey key = shard_key_of(shard);
     const net::StreamRoute* const stream = table_->find(key);
     if (stream == nullptr || !allowed_(stream->name)) return std::nullopt;
     if (stream->is_deleted() && !call_.request.include_deleted()) return std::nullopt;

@@ -188,8 +188,7 @@ void encode_view(const ConsumerGroupView& view, const net::RoutingTable& table,
   }
   for (const schema::ConsumerMember& member : view.members.members()) {
     for (const schema::ShardName& name : member.shards()) {
-      shards[{.stream = StreamId(name.stream()), .shard = ShardNumber(name.shard())}].set_member(
-          static_cast<std::uint32_t>(info.members_size()));
+      shards[shard_key_of(name)].set_member(static_cast<std::uint32_t>(info.members_size()));
     }
     wire::ConsumerInfo& out = *info.add_members();
     out.set_id(member.id());
@@ -308,7 +307,7 @@ Result<CommittedOffsets> offsets_to_set(const ServiceContext& context, const Cal
   TRY(check_streams_readable(context, call, request, table));
   CommittedOffsets offsets;
   for (const wire::ConsumedShard& each : request.offsets()) {
-    const ShardKey key{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
+    const ShardKey key = shard_key_of(each);
     if (!table.group_of(key)) {
       return fail(Errc::kNotFound,
                   fmt::format("there is no shard {} of stream {}", each.shard(), each.stream()));

@@ -31,7 +31,7 @@ CursorCommit::CursorCommit(const wire::SetConsumerOffsets& request,
                            const net::RoutingTable& table) {
   for (int index = 0; index < request.offsets_size(); ++index) {
     const wire::ConsumedShard& each = request.offsets(index);
-    const ShardKey shard{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())};
+    const ShardKey shard = shard_key_of(each);
     if (!table.group_of(shard)) {
       skipped_.push_back(static_cast<std::uint32_t>(index));
       continue;

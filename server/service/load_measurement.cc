@@ -198,8 +198,7 @@ std::map<ShardKey, wire::AppendRate> ClusterLoad::shards() const {
   std::map<ShardKey, wire::AppendRate> rates;
   for (const wire::NodeLoad& node : nodes) {
     for (const wire::ShardLoad& shard : node.shards()) {
-      add_to(rates[{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())}],
-             shard.rate());
+      add_to(rates[shard_key_of(shard)], shard.rate());
     }
   }
   return rates;

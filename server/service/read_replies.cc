@@ -94,13 +94,12 @@ void encode_offsets(const OffsetsOutcome& outcome, WallTime now, wire::OffsetsRe
 void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wanted,
                 const ReadContext& context, MonotonicTime deadline, Respond respond) {
   const auto job = context.search ? std::make_shared<PooledSearchJob>(context.search) : nullptr;
-  ReadRequest request{
-      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
-      .from = Offset(wanted.from_offset()),
-      .bytes_max = wanted.bytes_max(),
-      .level_mask = level_mask_of(wanted),
-      .search = job,
-      .memory = context.memory};
+  ReadRequest request{.shard = shard_key_of(wanted),
+                      .from = Offset(wanted.from_offset()),
+                      .bytes_max = wanted.bytes_max(),
+                      .level_mask = level_mask_of(wanted),
+                      .search = job,
+                      .memory = context.memory};
   if (wanted.has_after_us()) request.after = wall_time(wanted.after_us());
   if (wanted.has_stop_offset()) request.stop = Offset(wanted.stop_offset());
   if (job && context.search->counts()) {
@@ -132,12 +131,11 @@ void serve_read(const Router& router, GroupId group, const wire::ReadRequest& wa
 
 void serve_offsets(const Router& router, GroupId group, const wire::OffsetsRequest& wanted,
                    const ReadContext& context, MonotonicTime deadline, Respond respond) {
-  OffsetsRequest request{
-      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
-      .at = std::nullopt,
-      .linearizable = wanted.linearizable(),
-      .confirm_by = deadline,
-      .account = context.account};
+  OffsetsRequest request{.shard = shard_key_of(wanted),
+                         .at = std::nullopt,
+                         .linearizable = wanted.linearizable(),
+                         .confirm_by = deadline,
+                         .account = context.account};
   if (wanted.has_at_us()) request.at = wall_time(wanted.at_us());
   if (wanted.has_from_offset()) request.from = Offset(wanted.from_offset());
   request.with_bytes = wanted.with_bytes();
@@ -182,7 +180,7 @@ ServiceReply encode(GroupBatches found) {
 bool has_compacted_shards(const Router& router, const schema::GroupState& state) {
   const auto table = router.table();
   return std::ranges::any_of(state.shards(), [&](const schema::ShardEnd& shard) {
-    const ShardKey key{.stream = StreamId(shard.stream()), .shard = ShardNumber(shard.shard())};
+    const ShardKey key = shard_key_of(shard);
     const net::StreamRoute* const stream = table ? table->find(key.stream) : nullptr;
     return net::is_compacted_log(key) || (stream != nullptr && is_compacted(*stream));
   });

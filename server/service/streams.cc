@@ -340,7 +340,7 @@ void serve_describe_stream(const Router& router, const Call& call, Respond respo
 
 void serve_trim(const Router& router, GroupId group, const wire::TrimRequest& wanted,
                 std::string_view account, MonotonicTime deadline, Respond respond) {
-  const ShardKey shard{.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())};
+  const ShardKey shard = shard_key_of(wanted);
   const auto table = router.table();
   if (const net::StreamRoute* const stream = table->find(shard.stream);
       stream != nullptr && is_compacted(*stream)) {
@@ -378,12 +378,11 @@ void serve_erase(const Router& router, GroupId group, const wire::EraseRequest& 
                  const ReadContext& context, MonotonicTime deadline, Respond respond) {
   const auto offsets = offsets_to_erase(wanted);
   if (!offsets) return respond(failure(offsets.error()));
-  EraseRequest request{
-      .shard = {.stream = StreamId(wanted.stream()), .shard = ShardNumber(wanted.shard())},
-      .offsets = *offsets,
-      .deadline = deadline,
-      .account = context.account,
-      .memory = context.memory};
+  EraseRequest request{.shard = shard_key_of(wanted),
+                       .offsets = *offsets,
+                       .deadline = deadline,
+                       .account = context.account,
+                       .memory = context.memory};
   if (wanted.has_last_append_us()) request.last_append = wall_time(wanted.last_append_us());
   // The readers of such a stream expect a key in every record, and a placeholder has none.
   const auto table = router.table();

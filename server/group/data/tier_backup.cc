@@ -160,8 +160,7 @@ void serve_from_bundle(DataGroup& group, TierObjectPtr bundle, const GroupBatche
 void read_published(DataGroup& group, std::span<const BundleRecordPtr> records,
                     GroupBatchesRequest request, Reply<GroupBatches> reply) {
   const auto is_retained = [&group](const schema::BundleShard& part) {
-    const Shard* const shard =
-        group.state().find({.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())});
+    const Shard* const shard = group.state().find(shard_key_of(part));
     return shard != nullptr && Offset(part.end()) > backed_up_from(*shard);
   };
   const auto found = std::ranges::find_if(records, [&](const BundleRecordPtr& record) {

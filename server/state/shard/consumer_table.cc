@@ -56,7 +56,7 @@ void encode_offsets(const CommittedOffsets& offsets, OffsetList& list) {
 CommittedOffsets decode_offsets(const OffsetList& list) {
   CommittedOffsets offsets;
   for (const schema::CommittedOffset& each : list) {
-    offsets[{.stream = StreamId(each.stream()), .shard = ShardNumber(each.shard())}] = {
+    offsets[shard_key_of(each)] = {
         .offset = each.offset(),
         .text = each.text(),
         .leader_epoch = each.has_leader_epoch() ? each.leader_epoch() : -1};
@@ -112,7 +112,7 @@ void forget_stored(const schema::ForgetConsumers& forget, StoredConsumers& store
   std::erase_if(stored.offsets,
                 [&](const auto& each) { return streams.contains(each.first.stream.value()); });
   for (const schema::ShardName& name : forget.shards()) {
-    stored.offsets.erase({.stream = StreamId(name.stream()), .shard = ShardNumber(name.shard())});
+    stored.offsets.erase(shard_key_of(name));
   }
   stored.offset_bytes = bytes_of_offsets(stored.offsets);
 }
@@ -162,9 +162,7 @@ Payload encode_forget_shards(const ConsumerKey& key, const std::set<ShardKey>& s
 }
 
 void ConsumerTable::apply(const schema::ConsumerCommand& command, WallTime append_time) {
-  const ConsumerKey key{
-      .home = {.stream = StreamId(command.stream()), .shard = ShardNumber(command.shard())},
-      .name = command.name()};
+  const ConsumerKey key{.home = shard_key_of(command), .name = command.name()};
   const auto [at, fresh] = groups_.try_emplace(key);
   StoredConsumers& stored = at->second;
   if (!fresh) uncount(key, stored);

@@ -46,11 +46,6 @@ namespace {
 constexpr std::string_view kAgesKey = "ages";
 constexpr std::string_view kComparedKey = "compared";
 
-template <class Body>
-ShardKey key_of(const Body& body) {
-  return {.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
-}
-
 }  // namespace
 
 std::optional<ShardKey> shard_of_command(Bytes payload) {
@@ -58,15 +53,15 @@ std::optional<ShardKey> shard_of_command(Bytes payload) {
   if (!parse_proto(command, payload)) {
     return std::nullopt;
   }
-  if (command.has_trim()) return key_of(command.trim());
-  if (command.has_offload()) return key_of(command.offload());
-  if (command.has_drop()) return key_of(command.drop());
-  if (command.has_seal()) return key_of(command.seal());
-  if (command.has_grow()) return key_of(command.grow());
-  if (command.has_erase()) return key_of(command.erase());
-  if (command.has_begin_compaction()) return key_of(command.begin_compaction());
-  if (command.has_end_compaction()) return key_of(command.end_compaction());
-  if (command.has_take()) return key_of(command.take().open());
+  if (command.has_trim()) return shard_key_of(command.trim());
+  if (command.has_offload()) return shard_key_of(command.offload());
+  if (command.has_drop()) return shard_key_of(command.drop());
+  if (command.has_seal()) return shard_key_of(command.seal());
+  if (command.has_grow()) return shard_key_of(command.grow());
+  if (command.has_erase()) return shard_key_of(command.erase());
+  if (command.has_begin_compaction()) return shard_key_of(command.begin_compaction());
+  if (command.has_end_compaction()) return shard_key_of(command.end_compaction());
+  if (command.has_take()) return shard_key_of(command.take().open());
   return std::nullopt;
 }
 
@@ -202,7 +197,7 @@ Result<void> ShardState::apply_command(const Entry& entry) {
     case schema::ShardCommand::kTake:
       return take(command.take());
     case schema::ShardCommand::kForgetProducers:
-      forget_producers(key_of(command.forget_producers()));
+      forget_producers(shard_key_of(command.forget_producers()));
       return {};
     case schema::ShardCommand::kCompared:
       compared_ = command.compared();
@@ -221,7 +216,7 @@ Result<void> ShardState::apply_consumers(const schema::ConsumerCommand& command,
     return fail(Errc::kCorrupt, fmt::format("entry {} is an unknown command for a consumer group",
                                             header.index.value()));
   }
-  if (!shards_.contains(key_of(command))) return {};
+  if (!shards_.contains(shard_key_of(command))) return {};
   consumers_.apply(command, header.append_time);
   newest_batch_ = header.append_time;
   return {};
@@ -241,8 +236,8 @@ void ShardState::note_age(const schema::NoteAge& body) {
 
 void ShardState::open(const schema::ShardCommand& command) {
   const schema::OpenShard& body = command.open();
-  if (was_dropped(key_of(body))) return;
-  const auto [at, fresh] = shards_.try_emplace(key_of(body));
+  if (was_dropped(shard_key_of(body))) return;
+  const auto [at, fresh] = shards_.try_emplace(shard_key_of(body));
   Shard& shard = at->second;
   if (fresh) {
     shard.producers = ProducerTable(sessions_max_);
@@ -255,7 +250,7 @@ void ShardState::open(const schema::ShardCommand& command) {
 }
 
 void ShardState::drop(const schema::DropShard& body, Index at) {
-  const ShardKey key = key_of(body);
+  const ShardKey key = shard_key_of(body);
   const auto found = shards_.find(key);
   if (found == shards_.end()) return;
   note_changed(key, found->second);
@@ -266,7 +261,7 @@ void ShardState::drop(const schema::DropShard& body, Index at) {
 }
 
 void ShardState::trim(const schema::TrimShard& body) {
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   if (found == shards_.end()) return;
   Shard& shard = found->second;
   // It was proposed before the stream became compacted, or recovered metadata has forgotten
@@ -305,7 +300,7 @@ Offset ShardState::offloadable_until(ShardKey key) const {
 }
 
 void ShardState::offload(const schema::OffloadShard& body) {
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   if (found == shards_.end()) return;
   Shard& shard = found->second;
   const Offset local_start(body.local_start());
@@ -320,7 +315,7 @@ void ShardState::offload(const schema::OffloadShard& body) {
 Result<void> ShardState::erase(const schema::EraseRecords& body) {
   const auto offsets = OffsetSet::decode({body.offsets().begin(), body.offsets().end()});
   if (!offsets) return fail(Errc::kCorrupt, offsets.error().message());
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   // The offsets would not hide the copies in a compacted log.
   if (found == shards_.end() || found->second.compaction) return {};
   Shard& shard = found->second;
@@ -357,7 +352,7 @@ void ShardState::merge_trimmed_erasures() {
 }
 
 void ShardState::begin_compaction(const schema::BeginCompaction& body) {
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   if (found == shards_.end()) return;
   Shard& shard = found->second;
   // A compaction reads only the log. Recovered metadata may have forgotten that the stream is
@@ -386,7 +381,7 @@ void ShardState::count_compacted(ShardKey log, std::uint64_t records) {
 }
 
 void ShardState::end_compaction(const schema::EndCompaction& body, WallTime now) {
-  const ShardKey key = key_of(body);
+  const ShardKey key = shard_key_of(body);
   const std::optional<Offset> position = compaction_position(key);
   if (!position) return;
   std::optional<CompactionState>& compaction = shards_.at(key).compaction;
@@ -415,7 +410,7 @@ void ShardState::note_changed(ShardKey key, const Shard& shard) {
 }
 
 void ShardState::seal(const schema::SealShard& body, WallTime now) {
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   if (found == shards_.end() || found->second.successor) return;
   found->second.successor = body.has_known()
                                 ? decode_section(body.known())
@@ -427,7 +422,7 @@ void ShardState::seal(const schema::SealShard& body, WallTime now) {
 }
 
 void ShardState::grow(const schema::GrowStream& body, WallTime now) {
-  const auto found = shards_.find(key_of(body));
+  const auto found = shards_.find(shard_key_of(body));
   // The next section has taken over the announcements of a sealed one.
   if (found == shards_.end() || found->second.successor) return;
   AnnouncedShards& announced = found->second.announced;
@@ -469,7 +464,7 @@ Result<Shard> ShardState::taken(const schema::TakeShard& body) const {
 Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) const {
   schema::ShardCommand command;
   const bool parsed = parse_proto(command, payload);
-  const ShardKey key = key_of(command.take().open());
+  const ShardKey key = shard_key_of(command.take().open());
   if (!parsed || net::section_of(key) == 0 || !taken(command.take())) {
     return fail(Errc::kInvalidArgument, "the payload does not open a section of a shard");
   }
@@ -477,7 +472,7 @@ Result<std::pair<ShardKey, WallTime>> ShardState::check_take(Bytes payload) cons
 }
 
 Result<void> ShardState::take(const schema::TakeShard& body) {
-  const ShardKey key = key_of(body.open());
+  const ShardKey key = shard_key_of(body.open());
   // A group keeps even the empty sections of a live stream, so no late message reopens them.
   if (shards_.contains(key) || was_dropped(key)) return {};
   TRY_ASSIGN(shard, taken(body));

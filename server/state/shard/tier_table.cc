@@ -89,7 +89,7 @@ bool TierTable::append(const SublistPtr& sublist) {
   if (sublist->after_us() < earliest || sublist->until_us() <= sublist->after_us()) return false;
   std::optional<ShardKey> previous;
   for (const schema::BundleShard& part : sublist->shards()) {
-    const ShardKey key{.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())};
+    const ShardKey key = shard_key_of(part);
     // Readers find a range in its sublist by a binary search, and rely on its success.
     if (std::exchange(previous, key) >= key) return false;
     if (part.first() == part.end()) continue;

@@ -101,9 +101,7 @@ std::expected<TierReader::Position, Refusal> position_in(const storage::SegmentI
 }  // namespace
 
 const schema::BundleShard* shard_in(const schema::BundleRecord& record, ShardKey key) {
-  const auto key_in = [](const schema::BundleShard& part) {
-    return ShardKey{.stream = StreamId(part.stream()), .shard = ShardNumber(part.shard())};
-  };
+  const auto key_in = shard_key_of<schema::BundleShard>;
   const auto found = std::ranges::lower_bound(record.shards(), key, {}, key_in);
   return found != record.shards().end() && key_in(*found) == key ? &*found : nullptr;
 }
