@@ -22,6 +22,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/condition.h"
@@ -177,8 +178,7 @@ class PartJoiner {
   [[nodiscard]] std::string edges_of(const ReadRecord& record) const {
     // A byte takes 7 if it is escaped twice. The remainder is for color codes.
     const std::size_t reach = 256 + 8 * (search_.text ? search_.text->size() : 0);
-    const std::string_view value(reinterpret_cast<const char*>(record.value.data()),
-                                 record.value.size());
+    const std::string_view value = as_text(record.value);
     if (value.size() <= 2 * reach) return std::string(value);
     return fmt::format("{}{}{}", value.substr(0, reach), '\0', value.substr(value.size() - reach));
   }

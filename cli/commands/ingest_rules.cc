@@ -255,8 +255,7 @@ class RuleTrial {
     if (rule.removed.empty()) return;
     // A shorter value occurs in many messages by chance.
     constexpr std::size_t kLeftoverBytesMin = 4;
-    const std::string_view message(reinterpret_cast<const char*>(result.value.data()),
-                                   result.value.size());
+    const std::string_view message = as_text(result.value);
     for (const FieldView& field : stored.fields) {
       if (rule.removes(field.name) && field.value.size() >= kLeftoverBytesMin &&
           message.contains(field.value)) {

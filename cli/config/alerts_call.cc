@@ -21,6 +21,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 
 namespace lignum::cli {
 
@@ -45,8 +46,7 @@ Result<json::value> call_alerts(Session& session, const wire::AlertsRequest& bod
   const net::CallResult result = future.get();
   if (result.error) return std::unexpected(*result.error);
   boost::system::error_code error;
-  json::value reply = json::parse(
-      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
+  json::value reply = json::parse(as_text(result.payload.bytes()), error);
   if (!error && reply.is_object()) return reply;
   return fail(Errc::kProtocol, "the node's reply about alerts is not a JSON object");
 }

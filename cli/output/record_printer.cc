@@ -171,10 +171,6 @@ constexpr std::array<std::pair<std::string_view, OutputFormat>, 8> kFormats = {
      {"json-pretty", OutputFormat::kJsonPretty},
      {"logfmt", OutputFormat::kLogfmt}}};
 
-std::string_view text_of(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 std::string_view level_color(Level level) {
   const auto number = static_cast<unsigned>(level);
   if (number >= 17) return "\x1b[1;31m";
@@ -225,8 +221,8 @@ std::string print_logfmt(const ReadRecord& record, const PrintOptions& options) 
   if (record.level) out += fmt::format(" level={}", level_name(*record.level));
   out += fmt::format(" stream={} shard={} offset={}", record.stream, record.shard.value(),
                      record.offset.value());
-  if (record.key) net::add_logfmt_pair("key", text_of(*record.key), out);
-  net::add_logfmt_pair("msg", text_of(record.value), out);
+  if (record.key) net::add_logfmt_pair("key", as_text(*record.key), out);
+  net::add_logfmt_pair("msg", as_text(record.value), out);
   for (const FieldView& field : record.fields) {
     net::add_logfmt_pair(field.name, field.value, out);
   }
@@ -252,10 +248,10 @@ std::string print_short(const ReadRecord& record, const PrintOptions& options) {
   std::string out = fmt::format("{} {} ", time_text(record, options), record.stream);
   const std::string_view level = record.level ? level_name(*record.level) : std::string_view("-");
   out += fmt::format("{:<5} ", level);
-  out += text_of(record.value);
+  out += as_text(record.value);
   if (record.null_value && record.key) {
     out += "(tombstone)";
-    net::add_logfmt_pair("key", text_of(*record.key), out);
+    net::add_logfmt_pair("key", as_text(*record.key), out);
   }
   // The position is internal to `logctl follow`, and a pod's labels would fill several lines.
   const bool from_agent = std::ranges::count(record.fields, kPositionField, &FieldView::name) > 0;
@@ -280,11 +276,11 @@ std::string print_verbose(const ReadRecord& record, const PrintOptions& options)
                                 record.stream, record.shard.value(), record.offset.value());
   out += fmt::format("    appended = {}\n", rfc3339(record.append_time, options.zone));
   if (record.level) out += fmt::format("    level = {}\n", level_name(*record.level));
-  if (record.key) out += fmt::format("    key = {}\n", text_of(*record.key));
+  if (record.key) out += fmt::format("    key = {}\n", as_text(*record.key));
   for (const FieldView& field : record.fields) {
     out += fmt::format("    {} = {}\n", field.name, field.value);
   }
-  return out + fmt::format("    message = {}", text_of(record.value));
+  return out + fmt::format("    message = {}", as_text(record.value));
 }
 
 std::string print_fields(const ReadRecord& record) {
@@ -311,9 +307,9 @@ std::string expand_letter(char letter, const ReadRecord& record) {
     case 'E':
       return fmt::format("{}", record.event_time);
     case 'k':
-      return record.key ? std::string(text_of(*record.key)) : std::string();
+      return record.key ? std::string(as_text(*record.key)) : std::string();
     case 's':
-      return std::string(text_of(record.value));
+      return std::string(as_text(record.value));
     case 'l':
       return record.level ? std::string(level_name(*record.level)) : std::string();
     case 'h':
@@ -359,7 +355,7 @@ std::string format_text(const ReadRecord& record, const PrintOptions& options) {
       return print_verbose(record, options);
     case OutputFormat::kCat:
     case OutputFormat::kRaw:
-      return std::string(text_of(record.value));
+      return std::string(as_text(record.value));
     case OutputFormat::kLogfmt:
       return print_logfmt(record, options);
     case OutputFormat::kJson:

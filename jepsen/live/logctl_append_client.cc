@@ -112,7 +112,7 @@ void Pipe::write_until(StopSignal& stop) {
 }
 
 Value value_in(Bytes bytes) {
-  const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+  const std::string_view text = as_text(bytes);
   if (!text.starts_with(kLineStart)) return value_of(bytes);
   const auto client = number_after(text, kLineStart);
   const auto sequence = number_after(text.substr(kLineStart.size()), " ");

@@ -129,7 +129,7 @@ Result<Message> decode_sealed(Bytes file, std::string_view path, std::string_vie
   const auto altered = [path](std::string_view why) {
     return fail(Errc::kCorrupt, fmt::format("{} is corrupt or forged: {}", path, why));
   };
-  const std::string_view text(reinterpret_cast<const char*>(file.data()), file.size());
+  const std::string_view text = as_text(file);
   if (text.size() < kSealBytes || !text.substr(text.size() - kSealBytes).starts_with(kSealStart)) {
     return altered("it has no signature");
   }

@@ -19,6 +19,7 @@
 #include "net/ingest/rule_runner.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_fields.h"
@@ -91,7 +92,7 @@ std::vector<Record> RecordSplitter::cut(Record record, Options options) {
   const std::vector<std::byte> value = std::exchange(record.value, {});
   std::span<const std::byte> left = value;
   do {
-    const std::string_view text(reinterpret_cast<const char*>(left.data()), left.size());
+    const std::string_view text = as_text(left);
     const std::size_t bytes = utf8_boundary(text, space);
     const bool last = bytes == left.size() && !options.continues;
     Record part = record;
@@ -220,7 +221,7 @@ Result<RecordBuilder::Taken> RecordBuilder::take_exported(const Item& item,
     return fail(taken.error().code(), "it is not a record of 'read -o json'");
   }
   const auto masked = [&mask](const std::vector<std::byte>& bytes) {
-    return to_bytes(mask.json({reinterpret_cast<const char*>(bytes.data()), bytes.size()}));
+    return to_bytes(mask.json(as_text(bytes)));
   };
   Record& record = taken->records.front();
   record.value = masked(record.value);

@@ -43,10 +43,6 @@ namespace {
 
 namespace json = boost::json;
 
-std::string_view text_of(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 // True for ASCII text that needs no escapes.
 bool is_plain_json(std::string_view text) {
   static constexpr auto kIsPlain = [] {
@@ -217,8 +213,8 @@ void append_json_record(const ReadRecord& record, std::string& out) {
   if (record.origin.starts_with(kOriginPrefix))
     text(R"(,"origin":)", record.origin.substr(kOriginPrefix.size()));
   text(R"(,"level":)", record.level.transform(level_name));
-  text(R"(,"msg":)", record.null_value ? std::nullopt : std::optional(text_of(record.value)));
-  text(R"(,"key":)", record.key ? std::optional(text_of(*record.key)) : std::nullopt);
+  text(R"(,"msg":)", record.null_value ? std::nullopt : std::optional(as_text(record.value)));
+  text(R"(,"key":)", record.key ? std::optional(as_text(*record.key)) : std::nullopt);
   out += R"(,"fields":{)";
   append_json_fields(record.fields, out);
   out += "}}";
@@ -247,7 +243,7 @@ void append_json_record_with_derived(const ReadRecord& record, std::string& out)
   out.append(R"(,"derived":{"fields":[)").append(fields);
   out.append(R"(],"message":[)").append(message);
   out.append(R"(],"source":[)").append(source) += ']';
-  if (const auto member = storage::message_member(text_of(record.value)))
+  if (const auto member = storage::message_member(as_text(record.value)))
     append_json_text(member->name, out.append(R"(,"message_member":)"));
   out += "}}";
 }

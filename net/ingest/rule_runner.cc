@@ -48,10 +48,6 @@ namespace {
 constexpr std::size_t kGrowthLeftByRules = std::size_t{1} << 20;
 constexpr std::size_t kGrowthLeftByReasons = std::size_t{256} << 10;
 
-std::string_view as_chars(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 // A protected field with such a name is not part of the record that a rule sees.
 bool is_hidden_from_rules(std::string_view name) {
   return name == kNanosHeader || name == kPositionField;
@@ -129,7 +125,7 @@ std::optional<std::vector<std::byte>> key_after(const IngestRules::Rule& rule, c
                                                 const RuleRunner::Options& options) {
   if (!record.key || options.fixed_key) return record.key;
   if (rule.removes("key")) return std::nullopt;
-  std::string key(as_chars(*record.key));
+  std::string key(as_text(*record.key));
   for (const auto& mask : rule.masks) {
     const query::Mask bounded = bounded_mask(*mask, net::MemoryMeter::unlimited());
     key = bounded.field("key", key);
@@ -269,7 +265,7 @@ Result<RuleRunner::Outcome> RuleRunner::apply(Record& record, const Options& opt
 
 std::vector<std::string> RuleRunner::hold_back(Record& record, const Options& options) {
   FragmentState& state = *options.fragments;
-  const std::string_view text = as_chars(record.value);
+  const std::string_view text = as_text(record.value);
   std::size_t cut = utf8_boundary(
       text, text.size() - std::min(text.size(), query::FragmentMasker::kOverlapBytes));
   struct Match {

@@ -6,12 +6,18 @@
 #include <cstddef>
 #include <memory>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 namespace lignum {
 
 using Bytes = std::span<const std::byte>;
+
+// Views the bytes as characters, without copying or validating them.
+[[nodiscard]] inline std::string_view as_text(Bytes bytes) {
+  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
 
 class Payload {
  public:

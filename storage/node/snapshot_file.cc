@@ -162,7 +162,7 @@ class SnapshotFileReader {
         return corrupt(position_, "a key/value pair in the chunk that ends");
       }
       ++pairs_;
-      TRY(visit(text_of(*key), text_of(*value)));
+      TRY(visit(as_text(*key), as_text(*value)));
     }
     return {};
   }
@@ -172,9 +172,6 @@ class SnapshotFileReader {
   [[nodiscard]] Result<std::uint64_t> file_bytes() const { return file_->size(); }
 
  private:
-  static std::string_view text_of(Bytes bytes) {
-    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-  }
   [[nodiscard]] std::unexpected<Error> corrupt(std::uint64_t position,
                                                std::string_view what) const {
     return fail(Errc::kCorrupt, fmt::format("{}: {} at byte {} is corrupt", path_, what, position));

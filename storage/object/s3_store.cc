@@ -77,7 +77,7 @@ std::string escaped(std::string_view value) {
 
 // Empty if the bytes are not XML.
 Xml parse_xml(Bytes bytes) {
-  std::istringstream in(std::string(reinterpret_cast<const char*>(bytes.data()), bytes.size()));
+  std::istringstream in{std::string(as_text(bytes))};
   Xml tree;
   try {
     boost::property_tree::read_xml(in, tree);

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/base/payload.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_origin.h"
@@ -21,10 +22,6 @@
 namespace lignum::query {
 
 namespace {
-
-std::string_view written_line(const ReadRecord& record) {
-  return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
-}
 
 // Stored fields come before the members of the message.
 std::optional<std::string> name_with_label(std::string_view label, const ReadRecord& record) {
@@ -55,7 +52,7 @@ std::vector<std::string> derived_values(const std::string& label, const ReadReco
 // Many loggers append an object to a text. Its strings may come from a visitor, and logfmt would
 // find a pair in: served {"agent":"a path=/healthz b"}.
 ReadRecord without_appended_object(ReadRecord record) {
-  const std::string_view line = written_line(record);
+  const std::string_view line = as_text(record.value);
   const std::size_t begin = line.find("{\"");
   if (begin != std::string_view::npos && begin > 0 && line[begin - 1] != '=' &&
       line.substr(begin).contains('=') && storage::check_object(line.substr(begin), {}))
@@ -69,7 +66,7 @@ std::vector<FieldView> consumed_members(const ReadRecord& record) {
   const RecordOrigin origin = RecordOrigin::decode(record.origin);
   std::vector<FieldView> members;
   if (!origin.message.empty())
-    members.push_back({.name = origin.message, .value = written_line(record)});
+    members.push_back({.name = origin.message, .value = as_text(record.value)});
   if (!origin.level.empty()) members.push_back({.name = origin.level, .value = origin.level_text});
   return members;
 }

@@ -31,10 +31,6 @@ namespace lignum::query {
 
 namespace {
 
-std::string_view characters(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 // A color may begin in the middle of a word.
 bool holds_text(const Condition& condition, std::string_view text) {
   if (condition.holds(text)) return true;
@@ -114,19 +110,19 @@ class Evaluation {
 
   // True if `matcher` accepts one of the values that `name` refers to.
   bool any_value(std::string_view name, const ValueMatcher& matcher) {
-    if (name == kLineName) return matcher(characters(record_.value));
+    if (name == kLineName) return matcher(as_text(record_.value));
     if (name.starts_with(kLabelPrefix)) return label_holds(record_, name, matcher);
     // A row of `stats` belongs to no stream, but may have a column of this name.
     if (name == kStreamName && !record_.stream.empty()) return matcher(record_.stream);
     if (is_msg(name) && matcher(msg())) return true;
-    if (name == "key" && record_.key && matcher(characters(*record_.key))) return true;
+    if (name == "key" && record_.key && matcher(as_text(*record_.key))) return true;
     for (const FieldView& field : record_.fields) {
       const std::string_view rest = path_below(name, field.name);
       if (rest.data() == nullptr) continue;
       if (rest.empty() && matcher(field.value)) return true;
       if (any_in_json(field.value, rest, matcher)) return true;
     }
-    const std::string_view message = characters(record_.value);
+    const std::string_view message = as_text(record_.value);
     if (message.starts_with('{')) return any_in_json(message, name, matcher);
     return any_pair(name, [&](const LogfmtPair& pair) { return matcher(pair.value); });
   }
@@ -150,8 +146,8 @@ class Evaluation {
 
   // The counterpart of any_value(), for all names.
   void each_value(const ValueVisitor& visit) {
-    visit("msg", characters(record_.value));
-    if (record_.key) visit("key", characters(*record_.key));
+    visit("msg", as_text(record_.value));
+    if (record_.key) visit("key", as_text(*record_.key));
     each_field_value(JsonDocument::Values::kAll, visit);
   }
 
@@ -170,14 +166,14 @@ class Evaluation {
       if (!has_scalar) visit_stored(field.name, field.value);
     }
     each_pair(visit_message);
-    const std::string_view message = characters(record_.value);
+    const std::string_view message = as_text(record_.value);
     if (message.starts_with('{'))
       parsed(message).each_value("", JsonDocument::Values::kScalars, visit_message);
   }
 
  private:
   std::string_view msg() {
-    const std::string_view line = characters(record_.value);
+    const std::string_view line = as_text(record_.value);
     if (!std::exchange(has_sought_member_, true)) member_ = storage::message_member(line);
     return member_ ? member_->text : line;
   }
@@ -190,7 +186,7 @@ class Evaluation {
         parsed(field.value).each_value(std::string(field.name) + '.', values, visit);
     }
     each_pair(visit);
-    const std::string_view message = characters(record_.value);
+    const std::string_view message = as_text(record_.value);
     if (message.starts_with('{')) parsed(message).each_value("", values, visit);
   }
 
@@ -221,12 +217,12 @@ class Evaluation {
   [[nodiscard]] bool any_pair(std::string_view name,
                               FunctionRef<bool(const LogfmtPair&)> accept) const {
     return !is_stored(name) &&
-           any_message_field(characters(record_.value), [&](const LogfmtPair& pair) {
+           any_message_field(as_text(record_.value), [&](const LogfmtPair& pair) {
              return pair.name == name && accept(pair);
            });
   }
   void each_pair(const ValueVisitor& visit) const {
-    any_message_field(characters(record_.value), [&](const LogfmtPair& pair) {
+    any_message_field(as_text(record_.value), [&](const LogfmtPair& pair) {
       if (!may_continue(record_.fields.size())) return true;
       if (!is_stored(pair.name)) visit(pair.name, pair.value);
       return false;
@@ -245,7 +241,7 @@ class Evaluation {
   // True if the predicate holds for the message or for the value of a field.
   template <class Holds>
   bool any_text(const Holds& holds) {
-    return holds(characters(record_.value)) ||
+    return holds(as_text(record_.value)) ||
            std::ranges::any_of(record_.fields, [&](const FieldView& field) {
              return holds(field.value) && field.name != kPositionField;
            });
@@ -283,7 +279,7 @@ std::size_t matching_bytes(const ReadRecord& record) {
     // Other texts are copied to normalize them, and to remove escapes.
     return may_be_document(text) ? storage::parser_bytes(text) : 2 * text.size();
   };
-  std::size_t bytes = bytes_for(characters(record.value));
+  std::size_t bytes = bytes_for(as_text(record.value));
   for (const FieldView& field : record.fields) bytes += bytes_for(field.value);
   return bytes;
 }

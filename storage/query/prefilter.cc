@@ -18,10 +18,6 @@ namespace lignum::query {
 
 namespace {
 
-std::string_view as_text(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 // A word is not stored verbatim if it contains a color sequence, a JSON escape, or a character that
 // normalization changes.
 bool may_hide_tokens(std::string_view text) {

@@ -58,8 +58,8 @@ class CompactionFeature final : public Feature {
         context_.live_cluster, stream_, [&](const Replica& replica) -> Result<void> {
           std::map<std::string, std::string> table;
           TRY(read_shard(replica.client, stream_, replica.shard, [&](const ReadRecord& record) {
-            table[std::string(text_in(record.key.value_or(Bytes())))] =
-                record.null_value ? kDeleted : text_in(record.value);
+            table[std::string(as_text(record.key.value_or(Bytes())))] =
+                record.null_value ? kDeleted : as_text(record.value);
           }));
           for (const auto& [key, values] : allowed_) {
             if (net::shard_of_key(to_bytes(key), kTableShards) != replica.shard) continue;

@@ -25,6 +25,7 @@
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "storage/io/posix_file.h"
@@ -145,7 +146,7 @@ class ErasureFeature final : public Feature {
   Result<Words> read(Client& client) const {
     Words words;
     TRY(read_shard(client, stream_, ShardNumber(0), [&](const ReadRecord& record) {
-      words.try_emplace(std::string(text_in(record.value)));
+      words.try_emplace(std::string(as_text(record.value)));
     }));
     return words;
   }

@@ -113,8 +113,4 @@ class FeatureRunner {
 [[nodiscard]] bool eventually(std::chrono::milliseconds timeout,
                               const std::function<bool()>& condition);
 
-[[nodiscard]] inline std::string_view text_in(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 }  // namespace lignum::jepsen::live

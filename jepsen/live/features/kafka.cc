@@ -26,6 +26,7 @@
 #include "jepsen/live/workload.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "storage/format/decoded_record.h"
 
 namespace lignum::jepsen::live {
@@ -103,7 +104,7 @@ class KafkaFeature final : public Feature {
   static constexpr std::chrono::seconds kCatchUpTimeout{90};
 
   static std::uint64_t number_in(const ReadRecord& record) {
-    std::istringstream text{std::string(text_in(record.value))};
+    std::istringstream text{std::string(as_text(record.value))};
     std::uint64_t number = 0;
     return text >> number ? number : kUnreadable;
   }

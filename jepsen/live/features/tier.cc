@@ -129,7 +129,7 @@ class TierFeature final : public Feature {
         return fail(Errc::kTimeout, "the read has timed out");
       const auto* const record = std::get_if<ReadRecord>(&item);
       if (record == nullptr || record->offset != offset ||
-          (known.contains(offset) && known.at(offset) != text_in(record->value))) {
+          (known.contains(offset) && known.at(offset) != as_text(record->value))) {
         violate(shard.number, offset, "is missing or differs after it was offloaded");
         break;
       }
@@ -141,7 +141,7 @@ class TierFeature final : public Feature {
   Result<void> check_replica(const Replica& replica) {
     std::map<Offset, std::string> found;
     TRY(read_shard(replica.client, stream_, replica.shard, [&found](const ReadRecord& record) {
-      found[record.offset] = text_in(record.value);
+      found[record.offset] = as_text(record.value);
     }));
     for (const auto& [offset, value] : acknowledged_[replica.shard]) {
       if (found[offset] == value) continue;

@@ -90,10 +90,6 @@ NodePlan with_options(NodePlan plan, Random random, LifecycleScenario::Options o
   return plan;
 }
 
-std::string_view characters_of(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 }  // namespace
 
 LifecycleScenario::LifecycleScenario(World& world, Options options)
@@ -530,7 +526,7 @@ std::string LifecycleScenario::unpurged(const SimNode& node) const {
     auto bytes = decompressed_segment(node.disk(), file.path);
     if (!bytes) return "recovers: " + bytes.error().message();
     if (bytes->empty()) bytes = node.disk().contents(file.path);
-    const std::string_view text = characters_of(*bytes);
+    const std::string_view text = as_text(*bytes);
     if (std::ranges::none_of(erased_,
                              [text](const std::string& marker) { return text.contains(marker); }))
       continue;
@@ -565,7 +561,7 @@ bool LifecycleScenario::verify_records(const SimNode& node) {
       if (!item) return;
       if (const auto* const record = std::get_if<ReadRecord>(&*item)) {
         found[{{.stream = record->stream_id, .shard = record->shard}, record->offset}] =
-            characters_of(record->value).substr(0, kMarkerBytes);
+            as_text(record->value).substr(0, kMarkerBytes);
       } else if (std::holds_alternative<lignum::Tail::End>(*item)) {
         missing.clear();
         tail.closed = true;
@@ -608,8 +604,7 @@ Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
       while (true) {
         TRY_ASSIGN(record, reader.next());
         if (record == nullptr) break;
-        const std::string marker(
-            characters_of(record->value.value_or(Bytes())).substr(0, kMarkerBytes));
+        const std::string marker(as_text(record->value.value_or(Bytes())).substr(0, kMarkerBytes));
         // A batch can begin below the start of its shard.
         if (record->offset >= section.start && erased_before_backup_.contains(marker))
           return fail(Errc::kCorrupt, "it has the erased record " + marker);

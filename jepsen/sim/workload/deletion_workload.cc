@@ -397,8 +397,7 @@ bool DeletionWorkload::has_erased_record(Bytes file) const {
   // A record begins with the number of its client (record_registry.h).
   std::array<std::byte, sizeof(writer_)> start{};
   store_le<std::uint32_t>(start, 0, writer_);
-  const bool has_templates =
-      std::string_view(reinterpret_cast<const char*>(file.data()), file.size()).starts_with("LCOL");
+  const bool has_templates = as_text(file).starts_with("LCOL");
   while (!erased_.empty()) {
     file = Bytes(std::ranges::search(file, start).begin(), file.end());
     if (file.size() < kValueBytesMin) break;

@@ -19,6 +19,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/group/router.h"
 #include "server/service/document_json.h"
@@ -107,8 +108,7 @@ void DocumentWorkload::read(std::size_t kind) {
   send(register_request(kind, wire::DocumentsRequest::GET),
        [this, kind](const net::CallResult& result) {
          if (result.error && result.error->code() != Errc::kNotFound) return;
-         const std::string_view json(reinterpret_cast<const char*>(result.payload.bytes().data()),
-                                     result.payload.size());
+         const std::string_view json = as_text(result.payload.bytes());
          expect(kind, register_value_in(json), "a read");
        });
 }

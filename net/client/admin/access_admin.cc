@@ -19,6 +19,7 @@
 #include "net/wire/client_credentials.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
 
@@ -53,8 +54,7 @@ Result<wire::UsersReply> send_sso_request(Client& client, wire::UsersRequest bod
 // Returns the warning in the reply's payload.
 Result<std::string> send_provider_change(Client& client, wire::UsersRequest change) {
   TRY_ASSIGN(result, call_sso(client, std::move(change)));
-  return std::string(reinterpret_cast<const char*>(result.payload.bytes().data()),
-                     result.payload.size());
+  return std::string(as_text(result.payload.bytes()));
 }
 
 Result<void> send_sso_change(Client& client, wire::UsersRequest change) {

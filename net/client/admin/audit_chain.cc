@@ -24,10 +24,6 @@ namespace {
 
 constexpr std::size_t kAuditHashDigits = 64;
 
-std::string_view chars_of(Bytes bytes) {
-  return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
-}
-
 }  // namespace
 
 std::string audit_hash(const ReadRecord& record) {
@@ -37,13 +33,13 @@ std::string audit_hash(const ReadRecord& record) {
   };
   add(std::to_string(record.event_time));
   add(record.level ? level_name(*record.level) : std::string_view());
-  add(chars_of(record.key.value_or(Bytes())));
-  add(chars_of(record.value));
+  add(as_text(record.key.value_or(Bytes())));
+  add(as_text(record.value));
   for (const FieldView& field : record.fields) {
     add(field.name);
     add(field.value);
   }
-  return encode_hex(chars_of(net::hash_key(text)));
+  return encode_hex(as_text(net::hash_key(text)));
 }
 
 std::string_view audit_field(const ReadRecord& record, std::string_view name) {

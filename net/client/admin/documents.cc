@@ -19,6 +19,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/payload.h"
 #include "storage/format/feature_level.h"
 
 namespace lignum {
@@ -50,8 +51,7 @@ Result<boost::json::object> call_documents(Client& client, const wire::Documents
       admin->send_request_async(std::move(request), std::nullopt, retry, {}).get();
   if (result.error) return std::unexpected(*result.error);
   boost::system::error_code error;
-  boost::json::value reply = boost::json::parse(
-      {reinterpret_cast<const char*>(result.payload.bytes().data()), result.payload.size()}, error);
+  boost::json::value reply = boost::json::parse(as_text(result.payload.bytes()), error);
   if (error || !reply.is_object()) return malformed_documents();
   return std::move(reply.get_object());
 }

@@ -100,7 +100,7 @@ Result<void> RecordRows::copy(const ReadRecord& record) {
     return kept;
   };
   const auto keep_bytes = [&](Bytes bytes) {
-    const std::string_view kept = keep({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+    const std::string_view kept = keep(as_text(bytes));
     return std::as_bytes(std::span(kept));
   };
   std::ranges::transform(record.fields, fields.begin(), [&](const FieldView& field) {

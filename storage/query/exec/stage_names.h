@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"  // IWYU pragma: export
@@ -22,7 +23,7 @@ inline constexpr std::string_view kLevelName = "level";
 }
 
 [[nodiscard]] inline std::string_view message_of(const ReadRecord& record) {
-  return {reinterpret_cast<const char*>(record.value.data()), record.value.size()};
+  return as_text(record.value);
 }
 
 // True if `path` is `outer` or one of its members, like user.id and user.

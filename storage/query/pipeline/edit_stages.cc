@@ -331,7 +331,7 @@ class MaskMap final : public RecordMap {
   }
 
   Bytes masked_bytes(std::string_view name, Bytes bytes) {
-    const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+    const std::string_view text = as_text(bytes);
     if (text.empty()) return bytes;
     return std::as_bytes(std::span(keep(text, mask_.field(name, text))));
   }
