@@ -42,6 +42,7 @@
 #include "raft/base/types.h"
 #include "storage/io/sleep.h"
 #include "storage/io/thread_name.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -716,7 +717,7 @@ Outcome Agent::finish() {
                             state.failure->message()));
   }
   session_.terminal.status(
-      fmt::format("{} appended to {}", counted_records(state.acknowledged), options_.stream));
+      fmt::format("{} appended to {}", with_count(state.acknowledged, "record"), options_.stream));
   const bool waits = !files_.waiting_paths().empty();
   if (waits) tell(unknown_pods_text(files_.waiting_paths()));
   return options_.once && (files_.has_unread() || waits) ? ExitCode::kLocal : ExitCode::kOk;

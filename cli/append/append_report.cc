@@ -141,10 +141,6 @@ std::string then_files(std::span<const std::string> left) {
 
 }  // namespace
 
-std::string counted_records(std::uint64_t count) {
-  return fmt::format("{} record{}", count, count == 1 ? "" : "s");
-}
-
 std::string ack_json(std::string_view stream, const AppendAck& ack,
                      std::optional<std::size_t> line) {
   return fmt::format("{{\"stream\":\"{}\",\"shard\":{},\"offset\":{},{}\"append_time\":\"{}\"}}\n",

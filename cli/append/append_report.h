@@ -111,9 +111,6 @@ struct ItemList {
                                       const std::vector<std::string>& files,
                                       ingest::InputFormat format);
 
-// Returns for example "1 record" or "7 records".
-[[nodiscard]] std::string counted_records(std::uint64_t count);
-
 // Returns the line that `-o json` prints for an acknowledgement. `line` is the record's line number
 // in the input, or nullopt if the acknowledgement is for a whole batch.
 [[nodiscard]] std::string ack_json(std::string_view stream, const AppendAck& ack,

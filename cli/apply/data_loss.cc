@@ -116,7 +116,7 @@ std::string period_in_words(std::chrono::milliseconds period) {
   for (const auto& [ms, unit] : kUnits) {
     const std::int64_t count = period.count() / ms;
     if (count > 0 && period.count() % ms == 0)
-      return fmt::format("{} {}{}", count, unit, count == 1 ? "" : "s");
+      return with_count(static_cast<std::uint64_t>(count), unit);
   }
   return fmt::format("{} milliseconds", period.count());
 }

@@ -168,8 +168,4 @@ std::string plan_summary(const Plan& plan, bool done) {
   return fmt::to_string(fmt::join(parts, ", "));
 }
 
-std::string with_count(std::size_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
-}
-
 }  // namespace lignum::cli

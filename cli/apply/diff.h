@@ -24,7 +24,4 @@ namespace lignum::cli {
 // Returns "2 to create, 5 unchanged", or, if the plan is `done`, "2 created, 5 unchanged".
 [[nodiscard]] std::string plan_summary(const Plan& plan, bool done);
 
-// Returns "1 stream" or "2 streams".
-[[nodiscard]] std::string with_count(std::size_t count, std::string_view noun);
-
 }  // namespace lignum::cli

@@ -29,6 +29,7 @@
 #include "net/routing/stream_setting_table.h"
 #include "raft/base/error.h"
 #include "storage/text/cluster_settings.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 

@@ -472,7 +472,7 @@ Outcome append_batch(Session& session, const AppendOptions& options, Offset expe
   }
   if (!ack) return fail(ack.error().code(), ack.error().message() + "; nothing was appended");
   if (options.json_acks) session.terminal.data(ack_json(name.stream, *ack, std::nullopt));
-  session.terminal.status(fmt::format("{} appended to {} at offset {}", counted_records(count),
+  session.terminal.status(fmt::format("{} appended to {} at offset {}", with_count(count, "record"),
                                       options.stream, ack->offset.value()));
   for (const std::string& line : input.notes().lines()) session.terminal.status(line);
   return ExitCode::kOk;
@@ -679,11 +679,12 @@ class Appender final : AppendListener {
     if (now - told_ < kEvery) return;
     told_ = now;
     output_.progress(
-        fmt::format("{} acknowledged", counted_records(stats_.progress().acknowledged)));
+        fmt::format("{} acknowledged", with_count(stats_.progress().acknowledged, "record")));
   }
 
   void say_summary(const AppendStats::Counts& counts) {
-    std::string summary = counted_records(counts.acknowledged) + " appended to " + options_.stream;
+    std::string summary =
+        with_count(counts.acknowledged, "record") + " appended to " + options_.stream;
     if (!counts.failed.empty()) summary += fmt::format(", {} failed", counts.failed.size());
     if (!counts.unknown.empty()) {
       summary += fmt::format(", {} unknown (they may or may not be there)", counts.unknown.size());

@@ -34,6 +34,7 @@
 #include "cli/output/terminal.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {

@@ -628,8 +628,8 @@ Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions
     return check_interrupted(interrupted);
   };
   TRY_ASSIGN(removed, net::remove_backups(repository, progress, options.including_tier));
-  terminal.status(fmt::format("deleted {} backup{} ({})", removed.backups,
-                              removed.backups == 1 ? "" : "s", human_bytes(removed.bytes)));
+  terminal.status(fmt::format("deleted {} ({})", with_count(removed.backups, "backup"),
+                              human_bytes(removed.bytes)));
   return ExitCode::kOk;
 }
 

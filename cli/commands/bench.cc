@@ -255,9 +255,8 @@ void report(Terminal& terminal, ListFormat format, const BenchCell& cell) {
 void progress(Terminal& terminal, const Workload& workload, std::string_view side, std::size_t run,
               std::size_t runs) {
   if (!terminal.status_is_tty()) return;
-  terminal.status(fmt::format("{} of {}: {}, {} in flight, {} group{}", run + 1, runs, side,
-                              workload.in_flight, workload.groups,
-                              workload.groups == 1 ? "" : "s"));
+  terminal.status(fmt::format("{} of {}: {}, {} in flight, {}", run + 1, runs, side,
+                              workload.in_flight, with_count(workload.groups, "group")));
 }
 
 // Installs an exit hook for its lifetime, so that files are removed if the output pipe closes.
@@ -501,9 +500,8 @@ namespace {
 namespace json = boost::json;
 
 std::string title(const Workload& workload) {
-  std::string text =
-      fmt::format("{} records, {} in flight, {} group{}", human_bytes(workload.record_bytes),
-                  workload.in_flight, workload.groups, workload.groups == 1 ? "" : "s");
+  std::string text = fmt::format("{} records, {} in flight, {}", human_bytes(workload.record_bytes),
+                                 workload.in_flight, with_count(workload.groups, "group"));
   if (workload.compression != Codec::kNone) {
     text += fmt::format(", {}", codec_name(workload.compression));
   }

@@ -343,8 +343,8 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
   TRY_ASSIGN(members, session.client.members());
   TRY_ASSIGN(own, session.client.stat());
   TRY_ASSIGN(streams, session.client.list_streams());
-  session.terminal.status(fmt::format("watching {} node{}; press Ctrl-C to stop", members.size(),
-                                      members.size() == 1 ? "" : "s"));
+  session.terminal.status(
+      fmt::format("watching {}; press Ctrl-C to stop", with_count(members.size(), "node")));
   ClusterChanges changes;
   const ClientOptions access = session.global.access.client();
   ChangeWait wait(own.cluster_id, access);

@@ -96,10 +96,6 @@ struct ConsumersDeleteOptions {
 namespace json = boost::json;
 using Shard = ConsumerGroup::Shard;
 
-std::string plural(std::size_t count, const char* noun) {
-  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
-}
-
 std::string cell(const std::string& text) { return text.empty() ? "-" : visible(text); }
 
 std::string offset_cell(std::optional<Offset> offset) {
@@ -138,7 +134,7 @@ ExitCode report_unknown_lags(Terminal& terminal, std::span<const ConsumerGroup> 
 
 std::string headline(const ConsumerGroup& group, Zone zone) {
   std::string text = fmt::format("{}: {}, {}", visible(group.name), group.state,
-                                 plural(group.members.size(), "member"));
+                                 with_count(group.members.size(), "member"));
   if (!group.members.empty() && !group.protocol.empty()) {
     text += ", assigned by " + visible(group.protocol);
   }
@@ -173,7 +169,7 @@ void report_offsets_outside(Terminal& terminal, const ConsumerGroup& group) {
     if (*shard.committed < shard.start) {
       terminal.status(fmt::format("{}/{}: {} expired or got trimmed before being read",
                                   shard.stream, shard.number.value(),
-                                  plural(shard.start - *shard.committed, "record")));
+                                  with_count(shard.start - *shard.committed, "record")));
     } else if (*shard.committed > shard.next) {
       terminal.status(fmt::format("{}/{}: the committed offset is past the end of the shard",
                                   shard.stream, shard.number.value()));
@@ -193,7 +189,7 @@ Result<void> check_no_members(const ConsumerGroup& group) {
   return fail(Errc::kConflict,
               fmt::format("consumer group '{}' has {}; stop its consumers first. One that was "
                           "killed remains a member until its session has timed out",
-                          group.name, plural(group.members.size(), "member")));
+                          group.name, with_count(group.members.size(), "member")));
 }
 
 Result<TailStart> seek_target(const ConsumersSeekOptions& options) {
@@ -293,7 +289,7 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
       group.shards, [](const Shard& shard) { return shard.committed.has_value(); });
   const std::string what =
       fmt::format("Deleting consumer group '{}' permanently deletes its offsets in {}", name,
-                  plural(static_cast<std::size_t>(committed), "shard"));
+                  with_count(static_cast<std::size_t>(committed), "shard"));
   if (options.dry_run) {
     session.terminal.status(what + " (not done: --dry-run)");
     return ExitCode::kOk;

@@ -31,6 +31,7 @@
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
+#include "storage/text/units.h"
 
 namespace lignum::cli {
 
@@ -151,7 +152,7 @@ struct LoginInfo {
   [[nodiscard]] std::string text() const {
     std::string rights = ", administrator";
     if (rules) rights = rules->empty() ? ", without any permission" : ": " + print_rules(*rules);
-    return fmt::format("{}; {} node{}", rights, members.size(), members.size() == 1 ? "" : "s");
+    return fmt::format("{}; {}", rights, with_count(members.size(), "node"));
   }
 };
 

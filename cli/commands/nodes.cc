@@ -158,8 +158,8 @@ Outcome wait_until_drained(Session& session, NodeId node) {
     }
     const auto now = std::chrono::steady_clock::now();
     if (std::exchange(before, left) != left) {
-      session.terminal.status(fmt::format("node {}: {} group{} left to move", node.value(), left,
-                                          left == 1 ? "" : "s"));
+      session.terminal.status(
+          fmt::format("node {}: {} left to move", node.value(), with_count(left, "group")));
       progress_at = now;
     } else if (now - progress_at >= kExplainAfter) {
       for (const Problem& problem : obstacles_to_drain(nodes)) {

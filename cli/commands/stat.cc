@@ -111,8 +111,8 @@ std::string disk_line(const NodeStat& stat) {
                         all.waiting_segments, all.waiting_segments == 1 ? " waits" : "s wait");
   }
   if (all.unpurged_segments > 0) {
-    line += fmt::format("; {} segment{} may still hold erased or deleted records",
-                        all.unpurged_segments, all.unpurged_segments == 1 ? "" : "s");
+    line += fmt::format("; {} may still hold erased or deleted records",
+                        with_count(all.unpurged_segments, "segment"));
   }
   if (const auto& accounts = stat.disk_accounts) {
     line += fmt::format(

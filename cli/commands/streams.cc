@@ -232,7 +232,7 @@ std::string describe_delete(const StreamDescription& stream, bool is_final) {
       "Deleting stream {} {} ", stream.name,
       is_final ? "permanently deletes" : "stops its readers and writers, and later purges");
   if (silent.empty()) {
-    return start + fmt::format("its {} record{}", records, records == 1 ? "" : "s");
+    return start + "its " + with_count(records, "record");
   }
   return start +
          fmt::format(
@@ -300,9 +300,9 @@ void tell_settings(Session& session, const StreamDescription& stream, ListFormat
     return;
   }
   session.terminal.status(fmt::format(
-      "stream {}: {} shard{}, kept {}{}{}", stream.name, stream.shards.size(),
-      stream.shards.size() == 1 ? "" : "s", retention_text(stream),
-      stream.evict_after ? ", evict " + eviction_in_effect(stream) : "", divert_suffix(stream)));
+      "stream {}: {}, kept {}{}{}", stream.name, with_count(stream.shards.size(), "shard"),
+      retention_text(stream), stream.evict_after ? ", evict " + eviction_in_effect(stream) : "",
+      divert_suffix(stream)));
   if (stream.retention && stream.local_retention >= stream.retention) {
     session.terminal.status(
         "its records are deleted before they reach the local retention; raise --retention");

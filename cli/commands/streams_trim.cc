@@ -32,10 +32,6 @@ struct Cut {
   Offset before;
 };
 
-std::string records(std::uint64_t count) {
-  return fmt::format("{} record{}", count, count == 1 ? "" : "s");
-}
-
 // Returns an empty cut for each shard that the command names.
 Result<std::vector<Cut>> cuts_of(const StreamDescription& stream, const ShardName& name) {
   std::vector<Cut> cuts;
@@ -96,7 +92,7 @@ std::string describe(const StreamsTrimOptions& options, const std::vector<Cut>& 
     all += cut.next - cut.start;
   }
   std::string text = fmt::format("Trimming {} deletes {}{}", options.stream,
-                                 count == all ? "all its " : "", records(count));
+                                 count == all ? "all its " : "", with_count(count, "record"));
   if (cuts.size() == 1) {
     const Cut& cut = cuts.front();
     text += count == 1

@@ -370,9 +370,9 @@ Outcome run_users_list(Session& session, const UsersListOptions& options) {
 Outcome run_users_remove(Session& session, const UsersRemoveOptions& options) {
   TRY_ASSIGN(users, session.client.list_users());
   TRY_ASSIGN(user, find_user(users, options.user));
-  const std::string what = fmt::format(
-      "Removing user {} permanently invalidates its {} key{}, and deletes its saved searches",
-      user.name, user.keys.size(), user.keys.size() == 1 ? "" : "s");
+  const std::string what =
+      fmt::format("Removing user {} permanently invalidates its {}, and deletes its saved searches",
+                  user.name, with_count(user.keys.size(), "key"));
   if (!options.yes) TRY(confirm(session.terminal, what, user.name));
   if (const auto removed = session.client.remove_user(user.name); !removed) {
     return explain(removed.error(), change_of(user.name, "removed"));

@@ -139,8 +139,7 @@ Result<Duration> read_publication_age(const ClientOptions& options, const std::a
 }
 
 std::string describe(const Expired& expired) {
-  const std::string backups =
-      fmt::format("{} old backup{}", expired.backups, expired.backups == 1 ? "" : "s");
+  const std::string backups = with_count(expired.backups, "old backup");
   const std::string bytes = human_bytes(expired.bytes) + " that no backup needs";
   if (expired.objects == 0) return expired.backups == 0 ? "" : "deleted " + backups;
   return "deleted " + (expired.backups == 0 ? bytes : backups + ", and " + bytes);

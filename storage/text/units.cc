@@ -378,6 +378,10 @@ std::string grouped(std::uint64_t number) {
   return text;
 }
 
+std::string with_count(std::uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
 std::string exact_size(std::uint64_t bytes) { return in_largest_unit(bytes, kSizeUnits); }
 
 std::string exact_period(std::chrono::milliseconds period) {

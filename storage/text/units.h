@@ -65,6 +65,8 @@ enum class Zone : std::uint8_t { kLocal, kUtc };
 [[nodiscard]] std::string short_time(WallTime time, Zone zone);
 // 1234567 as "1,234,567".
 [[nodiscard]] std::string grouped(std::uint64_t number);
+// "1 stream" or "2 streams".
+[[nodiscard]] std::string with_count(std::uint64_t count, std::string_view noun);
 // In the largest unit that loses nothing, so that the text can be parsed again: "1536MiB", "36h".
 [[nodiscard]] std::string exact_size(std::uint64_t bytes);
 [[nodiscard]] std::string exact_period(std::chrono::milliseconds period);

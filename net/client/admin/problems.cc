@@ -494,7 +494,7 @@ std::vector<Problem> find_storage_problems(const NodeView& node) {
 std::string tolerance_summary(const std::vector<NodeView>& nodes) {
   const std::vector<GroupView> groups = groups_of(nodes);
   const int spare = spare_nodes(groups);
-  const std::string count = fmt::format("{} node{}", nodes.size(), nodes.size() == 1 ? "" : "s");
+  const std::string count = with_count(nodes.size(), "node");
   if (spare < 0) {
     return count + (std::ranges::any_of(groups, &GroupView::has_quorum)
                         ? ": some groups have no quorum, and refuse appends"
