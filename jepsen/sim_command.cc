@@ -30,6 +30,7 @@
 #include "jepsen/seed_report.h"
 #include "jepsen/seed_runner.h"
 #include "jepsen/sim/run_plan.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::jepsen {
 
@@ -63,18 +64,9 @@ struct SimOptions {
   double mutant_seconds = 600;
 };
 
-std::optional<std::uint64_t> parse_seed(std::string_view text) {
-  std::uint64_t seed = 0;
-  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), seed);
-  if (text.empty() || parsed.ec != std::errc() || parsed.ptr != text.data() + text.size()) {
-    return std::nullopt;
-  }
-  return seed;
-}
-
 // CLI11 would convert -1, and any overflowing value, to the largest seed.
 std::string refuse_seed(const std::string& text) {
-  if (parse_seed(text)) return {};
+  if (parse_integer<std::uint64_t>(text)) return {};
   return fmt::format("invalid seed '{}': expected a number from 0 to {}", text,
                      std::numeric_limits<std::uint64_t>::max());
 }
@@ -83,8 +75,8 @@ std::string refuse_seed(const std::string& text) {
 std::vector<std::uint64_t> parse_range(std::string_view text) {
   const std::size_t dots = text.find("..");
   if (dots == std::string_view::npos) return {};
-  const auto first = parse_seed(text.substr(0, dots));
-  const auto last = parse_seed(text.substr(dots + 2));
+  const auto first = parse_integer<std::uint64_t>(text.substr(0, dots));
+  const auto last = parse_integer<std::uint64_t>(text.substr(dots + 2));
   std::vector<std::uint64_t> seeds;
   if (!first || !last || *last < *first || *last - *first >= kSeedsMax) return seeds;
   for (std::uint64_t more = 0; more <= *last - *first; ++more) seeds.push_back(*first + more);
@@ -102,7 +94,7 @@ std::optional<std::vector<std::uint64_t>> read_corpus(const std::string& path) {
     const std::size_t end = line.find_last_not_of(" \t");
     if (end == std::string::npos) continue;
     line.resize(end + 1);
-    const auto seed = parse_seed(line);
+    const auto seed = parse_integer<std::uint64_t>(line);
     if (!seed) return std::nullopt;
     seeds.push_back(*seed);
   }

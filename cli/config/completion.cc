@@ -27,20 +27,13 @@ struct CompletionTarget {
   const CLI::Option* flag = nullptr;
 };
 
-const CLI::Option* flag_of(const CLI::App* command, const std::string& argument) {
-  for (; command != nullptr; command = command->get_parent()) {
-    if (const CLI::Option* option = command->get_option_no_throw(argument)) return option;
-  }
-  return nullptr;
-}
-
 CompletionTarget target_of(const CLI::App& app, const StringList& arguments) {
   const StringList before(arguments.begin(),
                           arguments.empty() ? arguments.end() : arguments.end() - 1);
   CompletionTarget target{.command = find_command(app, before).command, .flag = nullptr};
   const bool flags_ended = std::ranges::find(before, "--") != before.end();
   if (before.empty() || flags_ended || !before.back().starts_with('-')) return target;
-  const CLI::Option* option = flag_of(target.command, before.back());
+  const CLI::Option* option = find_option(*target.command, before.back());
   if (option != nullptr && option->get_items_expected_max() > 0) target.flag = option;
   return target;
 }

@@ -81,13 +81,6 @@ std::optional<std::string> synonym(std::string_view argument,
   return std::nullopt;
 }
 
-const CLI::Option* find_option(const CLI::App& command, const std::string& name) {
-  for (const CLI::App* at = &command; at != nullptr; at = at->get_parent()) {
-    if (const CLI::Option* option = at->get_option_no_throw(name)) return option;
-  }
-  return nullptr;
-}
-
 // Returns the first unknown short flag, such as "-x". CLI11 would report a missing positional
 // argument first.
 std::optional<std::string> unknown_letter(const CLI::App& command,
@@ -106,6 +99,13 @@ std::optional<std::string> unknown_letter(const CLI::App& command,
 }
 
 }  // namespace
+
+const CLI::Option* find_option(const CLI::App& command, const std::string& name) {
+  for (const CLI::App* at = &command; at != nullptr; at = at->get_parent()) {
+    if (const CLI::Option* option = at->get_option_no_throw(name)) return option;
+  }
+  return nullptr;
+}
 
 // CLI11's message at best names the argument; this one also suggests the next step.
 Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments,

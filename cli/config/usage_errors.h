@@ -12,7 +12,8 @@
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
 class App;
-}
+class Option;
+}  // namespace CLI
 
 namespace lignum::cli {
 
@@ -24,6 +25,9 @@ struct CommandPosition {
 };
 [[nodiscard]] CommandPosition find_command(const CLI::App& app,
                                            const std::vector<std::string>& arguments);
+
+// Returns the flag `name` of a command or of its parents, or null.
+[[nodiscard]] const CLI::Option* find_option(const CLI::App& command, const std::string& name);
 
 [[nodiscard]] std::vector<std::string> command_names(const CLI::App& app);
 // Returns the "--long" flags of a command and of its parents.

@@ -11,6 +11,8 @@
 #include <string_view>
 #include <system_error>
 
+#include "storage/text/encoding.h"
+
 namespace lignum::jepsen {
 
 namespace {
@@ -83,11 +85,9 @@ std::string node_class(std::uint32_t node) { return fmt::format("n{}", node % 7)
 
 std::string target_class(std::string_view target) {
   constexpr std::string_view kNode = "node ";
-  std::uint32_t node = 0;
-  const char* const end = target.data() + target.size();
   if (!target.starts_with(kNode)) return "other";
-  const auto parsed = std::from_chars(target.data() + kNode.size(), end, node);
-  return parsed.ec == std::errc() && parsed.ptr == end ? node_class(node) : "other";
+  const auto node = parse_integer<std::uint32_t>(target.substr(kNode.size()));
+  return node ? node_class(*node) : "other";
 }
 
 double Canvas::x(double seconds) const {

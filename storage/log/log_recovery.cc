@@ -243,7 +243,6 @@ Result<void> LogRecovery::open_active(const SegmentRecord& record) {
   TRY_ASSIGN(size, file->size());
   std::vector<std::byte> bytes(size);
   TRY(segment->read_exactly(0, bytes));
-  report_.scanned_bytes = size;
   // The file is longer than the manifest says if an entry did not fit into the preallocated size.
   log_->capacity_ = std::max<std::size_t>(record.file_bytes, size);
   TailScan scan = scan_tail(bytes, record, options_.incarnation);

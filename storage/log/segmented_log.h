@@ -95,13 +95,12 @@ struct TornTail {
   Index index;              // of the first discarded entry
 };
 
-// What SegmentedLog::open() found and changed. `scanned_bytes` is how much of the log it scanned.
+// What SegmentedLog::open() found and changed.
 struct RecoveryReport {
   std::optional<TornTail> torn;
   // One sentence each, such as a corrupt manifest copy that was rewritten or an orphan file that
   // was removed.
   std::vector<std::string> warnings;
-  std::uint64_t scanned_bytes = 0;
 };
 
 // Implements the write path and delegates the rest: LogContents locates entries, SpareSegments

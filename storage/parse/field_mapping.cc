@@ -115,14 +115,6 @@ struct Candidate {
   friend auto operator<=>(const Candidate&, const Candidate&) = default;
 };
 
-std::optional<int> whole_number(std::string_view text) {
-  int number = 0;
-  const char* const begin = text.data();
-  const char* const end = begin + text.size();
-  const auto [rest, error] = std::from_chars(begin, end, number);
-  return error == std::errc{} && rest == end ? std::optional(number) : std::nullopt;
-}
-
 // The members of a value that is an object. Values of logfmt may only look like one.
 std::vector<JsonMember> parts_of(const JsonMember& member) {
   return checked_members(member.written).value_or(std::vector<JsonMember>());
@@ -222,7 +214,7 @@ class RoleResolver {
         time = read_time(part.text(), options_.now);
       }
       if (part.name == "nanoOfSecond" && time)
-        *time += Duration(whole_number(part.written).value_or(0) / 1000);
+        *time += Duration(parse_integer<int>(part.written).value_or(0) / 1000);
     }
     return time;
   }
@@ -232,7 +224,7 @@ class RoleResolver {
     const std::string text = without_colors(member.text());
     const std::string_view word = strip(text, " ");
     std::optional<Level> level;
-    if (const auto number = whole_number(word)) {
+    if (const auto number = parse_integer<int>(word)) {
       const auto scale = scale_of(member, *number);
       if (!scale) mapping_warning(MappingWarning::Kind::kScale, member);
       if (!scale) return std::nullopt;

@@ -61,6 +61,7 @@
 #include "storage/log/space_ledger.h"
 #include "storage/node/identity_file.h"
 #include "storage/node/state_store.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::jepsen {
 
@@ -102,12 +103,8 @@ std::string node_address(HostNumber node) {
 
 std::optional<HostNumber> node_of_address(const std::string& address) {
   if (!address.starts_with(kAddressStart) || !address.ends_with(kAddressEnd)) return std::nullopt;
-  HostNumber node = 0;
-  const char* const begin = address.data() + kAddressStart.size();
-  const char* const end = address.data() + (address.size() - kAddressEnd.size());
-  const auto parsed = std::from_chars(begin, end, node);
-  if (parsed.ec != std::errc() || parsed.ptr != end) return std::nullopt;
-  return node;
+  const std::size_t digits = address.size() - kAddressStart.size() - kAddressEnd.size();
+  return parse_integer<HostNumber>(address.substr(kAddressStart.size(), digits));
 }
 
 ReplicaId replica_of(HostNumber node, std::size_t disks_lost) {

@@ -22,6 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/match_cancellation.h"
+#include "storage/text/encoding.h"
 
 namespace lignum {
 
@@ -29,14 +30,12 @@ Result<ShardName> parse_shard_name(std::string_view text) {
   const std::size_t slash = text.find('/');
   ShardName name{.stream = std::string(text.substr(0, slash)), .shard = std::nullopt};
   if (slash == std::string_view::npos) return name;
-  const std::string_view digits = text.substr(slash + 1);
-  std::uint32_t number = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-  if (error != std::errc{} || end != digits.data() + digits.size()) {
+  const auto number = parse_integer<std::uint32_t>(text.substr(slash + 1));
+  if (!number) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("invalid shard '{}'; expected STREAM/0, STREAM/1 ...", text));
   }
-  name.shard = ShardNumber(number);
+  name.shard = ShardNumber(*number);
   return name;
 }
 
