@@ -47,12 +47,6 @@ constexpr std::uint64_t kFirstSoakSeed = 10'000'000'000'000;
 constexpr std::uint32_t kSmallBurstMax = 8;
 constexpr std::size_t kSmallestSegmentBytes = std::size_t{68} << 10;
 
-// Picks one of the values at random.
-template <std::size_t n, class T>
-T pick(Random& random, const std::array<T, n>& values) {
-  return values.at(random.below(n));
-}
-
 // Returns a mean time between injections or, in half of all cases, never.
 Duration draw_mean(Random& random, Duration least, Duration most) {
   const Duration mean = draw_between(random, least, most);

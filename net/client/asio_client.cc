@@ -310,19 +310,8 @@ bool AsioClient::deliver_outcomes() {
 
 void AsioClient::send_batches(std::vector<SendBatch> sends, MonotonicTime now) {
   for (SendBatch& send : sends) {
-    Call call;
+    Call call = append_call(send);
     call.request.set_acts_for(own_name_);
-    wire::AppendRequest& request = *call.request.mutable_append();
-    request.set_stream(send.shard.stream.value());
-    request.set_shard(send.shard.shard.value());
-    if (send.expected) {
-      request.set_expected_offset(send.expected->value());
-    }
-    request.set_after_us(to_micros(send.after));
-    call.payload = std::move(send.batch);
-    call.shard = send.shard;
-    call.deadline = send.deadline;
-    call.retry = Retry::kNever;
     ++batches_out_;
     call.done = [this, shard = send.shard, attempt = send.attempt](const CallResult& result) {
       --batches_out_;

@@ -78,23 +78,23 @@ void SimClient::call(net::Call call) {
   turn();
 }
 
+void SimClient::create_stream(wire::CreateStreamRequest request, Duration timeout,
+                              std::function<void(StreamId)> created) {
+  net::Call create;
+  *create.request.mutable_create_stream() = std::move(request);
+  create.deadline = world_.now() + timeout;
+  create.done = [created = std::move(created)](const net::CallResult& result) {
+    if (result.error || !result.response.has_create_stream()) return;
+    created(StreamId(result.response.create_stream().stream().id()));
+  };
+  call(std::move(create));
+}
+
 Result<void> SimClient::append(std::string_view stream, const Record& record,
                                Client::AppendCallback done) {
-  std::vector<FieldView> fields;
-  fields.reserve(record.fields.size());
-  for (const Field& field : record.fields) {
-    fields.push_back({.name = field.name, .value = field.value});
-  }
-  std::optional<Bytes> key;
-  if (record.key) key = Bytes(*record.key);
-  TRY(producer_.append(stream,
-                       {.time = record.time,
-                        .key = key,
-                        .value = record.value,
-                        .level = record.level,
-                        .fields = fields,
-                        .shard = record.shard},
-                       {.callback = std::move(done)}, producer_now()));
+  const std::vector<FieldView> fields = net::fields_of(record);
+  TRY(producer_.append(stream, net::borrow(record, fields), {.callback = std::move(done)},
+                       producer_now()));
   turn();
   return {};
 }
@@ -229,16 +229,7 @@ void SimClient::flush() {
 
 void SimClient::send_batches(std::vector<net::SendBatch> sends) {
   for (net::SendBatch& send : sends) {
-    net::Call call;
-    wire::AppendRequest& request = *call.request.mutable_append();
-    request.set_stream(send.shard.stream.value());
-    request.set_shard(send.shard.shard.value());
-    if (send.expected) request.set_expected_offset(send.expected->value());
-    request.set_after_us(to_micros(send.after));
-    call.payload = std::move(send.batch);
-    call.shard = send.shard;
-    call.deadline = send.deadline;
-    call.retry = net::Retry::kNever;
+    net::Call call = net::append_call(send);
     call.done = [this, shard = send.shard, attempt = send.attempt](const net::CallResult& result) {
       if (!result.error && result.response.has_append()) options_.on_acknowledged();
       producer_.on_reply(shard, attempt, result, world_.now());

@@ -26,6 +26,7 @@
 #include "net/client/producer/producer_batch.h"
 #include "net/client/producer/producer_shard.h"
 #include "net/client/tail/tail_reader.h"
+#include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
@@ -92,6 +93,9 @@ class SimClient final : public StreamHandler {
 
   // Sends one request. Its result goes to call.done.
   void call(net::Call call);
+  // Creates a stream, and passes its ID to `created`. A failure is not reported.
+  void create_stream(wire::CreateStreamRequest request, Duration timeout,
+                     std::function<void(StreamId)> created);
   // Queues a record. If net::Producer::append() refuses the record, returns that error; otherwise
   // calls `done` later with the outcome.
   Result<void> append(std::string_view stream, const Record& record, Client::AppendCallback done);

@@ -122,19 +122,19 @@ class NodeObserver {
  public:
   virtual ~NodeObserver() = default;
   // An event has run on the node, so the node's state may have changed.
-  virtual void on_settled(SimNode& node) = 0;
+  virtual void on_settled(SimNode& /*node*/) {}
   // The node sends a message. Called from inside the node's GroupHost, so the observer must not
   // change anything.
-  virtual void on_send(SimNode& node, const net::PeerMessage& message) = 0;
+  virtual void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) {}
   // The node went down by itself, because its disk died or failed. Not called after calls such as
   // kill().
-  virtual void on_down(SimNode& node) = 0;
+  virtual void on_down(SimNode& /*node*/) {}
   // The node refused to start and is down, or some of its groups refused and stay closed.
   virtual void on_refused(SimNode& node, const std::string& why) = 0;
   // The node starts and must first repair `groups` of its logs from other nodes.
-  virtual void on_repairing(SimNode& node, std::size_t groups) = 0;
+  virtual void on_repairing(SimNode& /*node*/, std::size_t /*groups*/) {}
   // The node starts without a node ID, and waits until SimNode::join() gives it one.
-  virtual void on_joining(SimNode& node) = 0;
+  virtual void on_joining(SimNode& /*node*/) {}
 };
 
 // A node in a simulated world: the real host, groups, logs and services, on a simulated disk,

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -104,6 +105,12 @@ std::string_view verdict_name(Verdict verdict) {
       return "crash";
   }
   return "?";
+}
+
+void World::run_for(Duration span) {
+  const auto passed = std::make_shared<bool>(false);
+  queue.after(span, [passed] { *passed = true; });
+  while (!*passed && !violation_) queue.step();
 }
 
 void World::violate(Verdict verdict, std::string what) {

@@ -4,6 +4,7 @@
 // node clocks. The simulator (`jepsen sim`) runs a whole cluster with its clients and faults on one
 // thread. A run is one such simulation, and a random seed determines all of it.
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
@@ -167,6 +168,9 @@ class World {
   // Returns an independent random number generator. Equal names give equal sequences.
   [[nodiscard]] Random stream(std::string_view name) const { return Random(seed_, name); }
 
+  // Runs events until `span` has passed, or until the first violation.
+  void run_for(Duration span);
+
   // Ends the run with a violation. Only the first one is kept, because later ones may be its
   // consequences.
   void violate(Verdict verdict, std::string what);
@@ -197,6 +201,11 @@ class World {
 [[nodiscard]] Duration draw_between(Random& random, Duration least, Duration most);
 // True `per_million` times out of a million.
 [[nodiscard]] bool draw_chance(Random& random, std::uint32_t per_million);
+// Picks one of the values at random.
+template <std::size_t n, class T>
+[[nodiscard]] T pick(Random& random, const std::array<T, n>& values) {
+  return values.at(random.below(n));
+}
 
 // The wall clock and the monotonic clock of a simulated node. They can run fast or slow, and the
 // wall clock can jump.

@@ -87,9 +87,9 @@ bool BootstrapScenario::start_with_faults() {
     world_.queue.after(draw_between(random_, Duration::zero(), 3 * kSecond),
                        [this, i] { start(hosts_[i]); });
   }
-  run_for(3 * kSecond + Duration(1));
+  world_.run_for(3 * kSecond + Duration(1));
   for (std::uint64_t faults = random_.below(4); faults > 0; --faults) {
-    run_for(draw_between(random_, Duration::zero(), 5 * kSecond));
+    world_.run_for(draw_between(random_, Duration::zero(), 5 * kSecond));
     Host& host = hosts_[random_.below(slots_)];
     // A formed cluster tolerates one lost volume at a time, and a twin already costs one.
     if (!has_twin_ && !formed_cluster() && random_.chance(2, 3)) {
@@ -98,13 +98,13 @@ bool BootstrapScenario::start_with_faults() {
     } else {
       host.node->kill();
     }
-    run_for(draw_between(random_, Duration::zero(), 2 * kSecond));
+    world_.run_for(draw_between(random_, Duration::zero(), 2 * kSecond));
     start(host);
-    run_for(2 * server::CatchUpMonitor::kRequestTimeout);
+    world_.run_for(2 * server::CatchUpMonitor::kRequestTimeout);
   }
   if (has_twin_) {
     ++world_.faults["first peer ran twice"];
-    run_for(draw_between(random_, Duration::zero(), 20 * kSecond));
+    world_.run_for(draw_between(random_, Duration::zero(), 20 * kSecond));
     lose_volume(hosts_.front());
     twin_took_over_ = true;
   }
@@ -184,7 +184,7 @@ bool BootstrapScenario::check_available(const Host& stopped) {
     return unconfirmed->empty();
   };
   // The last messages of the stopped node must not count.
-  run_for(kSecond);
+  world_.run_for(kSecond);
   if (run_until(kFailoverMax, confirm_leaders)) return true;
   if (unconfirmed->empty()) return false;
   world_.violate(Verdict::kSafety,
@@ -380,18 +380,12 @@ std::string BootstrapScenario::first_not_ready() {
   return {};
 }
 
-void BootstrapScenario::run_for(Duration span) {
-  const auto passed = std::make_shared<bool>(false);
-  world_.queue.after(span, [passed] { *passed = true; });
-  while (!*passed && !world_.violation()) world_.queue.step();
-}
-
 bool BootstrapScenario::run_until(Duration limit, const std::function<bool()>& done) {
   const MonotonicTime until = world_.now() + limit;
   while (!world_.violation()) {
     if (done()) return true;
     if (world_.now() >= until) break;
-    run_for(50 * kMillisecond);
+    world_.run_for(50 * kMillisecond);
   }
   return false;
 }

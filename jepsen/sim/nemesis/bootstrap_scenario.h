@@ -46,11 +46,7 @@ class BootstrapScenario final : public NodeObserver {
   // Runs the scenario to its end or to the first violation.
   void play();
 
-  void on_settled(SimNode& /*node*/) override {}
-  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
-  void on_down(SimNode& /*node*/) override {}
   void on_refused(SimNode& node, const std::string& why) override;
-  void on_repairing(SimNode& /*node*/, std::size_t /*groups*/) override {}
   void on_joining(SimNode& node) override;
 
  private:
@@ -99,7 +95,6 @@ class BootstrapScenario final : public NodeObserver {
   [[nodiscard]] std::string first_not_ready();
   // Runs until `done`, for at most `limit`. Returns the last result of `done`.
   bool run_until(Duration limit, const std::function<bool()>& done);
-  void run_for(Duration span);
 
   World& world_;
   Random random_;

@@ -46,12 +46,7 @@ class DataDirectoryRollback final : public NodeObserver {
   // Runs the scenario to its end or to the first violation.
   void play();
 
-  void on_settled(SimNode& /*node*/) override {}
-  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
-  void on_down(SimNode& /*node*/) override {}
   void on_refused(SimNode& node, const std::string& why) override;
-  void on_repairing(SimNode& /*node*/, std::size_t /*groups*/) override {}
-  void on_joining(SimNode& /*node*/) override {}
 
  private:
   // The record at each position.

@@ -185,12 +185,6 @@ void LifecycleScenario::on_refused(SimNode& node, const std::string& why) {
                  fmt::format("recovers: node {} does not start: {}", node.number(), why));
 }
 
-void LifecycleScenario::run_for(Duration span) {
-  const auto passed = std::make_shared<bool>(false);
-  world_.queue.after(span, [passed] { *passed = true; });
-  while (!*passed && !world_.violation()) world_.queue.step();
-}
-
 bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
   // After a leader change, a backup may fail to end its pause of compactions.
   const Duration pause = uses(Change::kBackup) ? server::Compactor::kPauseMax : Duration();
@@ -204,7 +198,7 @@ bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
     }
     wipe_stuck_node();
     if (world_.now() >= next_backup_) back_up();
-    run_for(200 * kMillisecond);
+    world_.run_for(200 * kMillisecond);
   }
   return !world_.violation();
 }
@@ -289,14 +283,14 @@ void LifecycleScenario::load(Duration duration, std::uint64_t until_percent) {
   }
   if (tier_) {
     while (world_.now() < end && !world_.violation()) {
-      run_for(draw_between(random_, kSecond, 3 * kSecond));
+      world_.run_for(draw_between(random_, kSecond, 3 * kSecond));
       back_up();
     }
   } else if (uses(Change::kBackup)) {
-    run_for(draw_between(random_, duration / 4, duration));
+    world_.run_for(draw_between(random_, duration / 4, duration));
     back_up();
   }
-  if (world_.now() < end) run_for(end - world_.now());
+  if (world_.now() < end) world_.run_for(end - world_.now());
 }
 
 void LifecycleScenario::load_step(std::uint64_t steps_left, std::uint64_t until_percent) {
@@ -504,7 +498,7 @@ std::string LifecycleScenario::unrepaired() {
   std::string what = unreplicated();
   if (!what.empty() || corrupted_.empty() || corruption_.healed(what)) return what;
   // The check reads every log, which is too slow to repeat at each poll.
-  run_for(plan_.scrub.pass_interval / 2);
+  world_.run_for(plan_.scrub.pass_interval / 2);
   return "recovers: " + what;
 }
 
@@ -515,7 +509,7 @@ std::string LifecycleScenario::still_writing() {
     return sum;
   };
   const std::uint64_t before = operations();
-  run_for(7 * kSecond);
+  world_.run_for(7 * kSecond);
   if (std::string what = unreplicated(); !what.empty()) return what;
   return operations() == before ? "" : "rests: the nodes keep writing without any appends";
 }

@@ -72,7 +72,6 @@ class LifecycleScenario final : public NodeObserver {
     checker_.observe(node);
     if (tier_) tier_->observe(node);
   }
-  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
   void on_down(SimNode& node) override;
   void on_refused(SimNode& node, const std::string& why) override;
   void on_repairing(SimNode& node, std::size_t /*groups*/) override {
@@ -122,7 +121,6 @@ class LifecycleScenario final : public NodeObserver {
   void draw_streams();
   void draw_tiered_streams();
   void back_up();
-  void run_for(Duration span);
   // Runs until `missing` returns an empty text. After a few minutes, that text is a violation.
   bool wait_for(const std::function<std::string()>& missing);
   void send(net::Call call, std::function<void(const net::CallResult&)> succeeded = {});

@@ -65,7 +65,6 @@ class SteadyFaultScenario final : public NodeObserver {
         moves_[replica->group().value()].push_back(to_micros(world_.now()));
     }
   }
-  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
   void on_down(SimNode& node) override { node.start(); }
   void on_refused(SimNode& /*node*/, const std::string& why) override {
     world_.violate(Verdict::kSafety, why);

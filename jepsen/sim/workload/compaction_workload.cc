@@ -115,8 +115,7 @@ void CompactionWorkload::later() {
 void CompactionWorkload::create() {
   if (world_.now() < create_at_) return;
   create_at_ = world_.now() + kSecond;
-  net::Call call;
-  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  wire::CreateStreamRequest request;
   request.set_name(std::string(kCompactedName));
   request.set_shards(options_.shards);
   const auto set = [&request](const char* name, const std::string& value) {
@@ -131,12 +130,8 @@ void CompactionWorkload::create() {
   set("min.cleanable.dirty.ratio", "0.2");
   // Small chunks, so that a compaction takes many steps.
   set("segment.bytes", std::to_string(keys_ * 32));
-  call.deadline = world_.now() + kCompactedDeadline;
-  call.done = [this](const net::CallResult& result) {
-    if (result.error || !result.response.has_create_stream()) return;
-    id_ = StreamId(result.response.create_stream().stream().id());
-  };
-  client_().call(std::move(call));
+  client_().create_stream(std::move(request), kCompactedDeadline,
+                          [this](StreamId id) { id_ = id; });
 }
 
 // ---------------------------------------------------------------- writing

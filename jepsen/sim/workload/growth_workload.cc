@@ -80,17 +80,11 @@ void GrowthWorkload::act() {
 }
 
 void GrowthWorkload::create() {
-  net::Call call;
-  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  wire::CreateStreamRequest request;
   request.set_name(std::string(kGrowingStream));
   request.set_shards(shards_);
   request.set_retention_ms(-1);
-  call.deadline = world_.now() + kGrowthDeadline;
-  call.done = [this](const net::CallResult& result) {
-    if (result.error || !result.response.has_create_stream()) return;
-    id_ = StreamId(result.response.create_stream().stream().id());
-  };
-  client_().call(std::move(call));
+  client_().create_stream(std::move(request), kGrowthDeadline, [this](StreamId id) { id_ = id; });
 }
 
 void GrowthWorkload::grow() {

@@ -37,11 +37,6 @@ constexpr Duration kReaderPauseMax = 200 * kMillisecond;
 // Shorter than the time that a run waits for open requests.
 constexpr Duration kReaderSettleMax = 40 * kSecond;
 
-template <std::size_t n, class T>
-T pick_one(Random& random, const std::array<T, n>& values) {
-  return values.at(random.below(n));
-}
-
 // No fault explains these errors. (A bit flipped in flight may look like a version mismatch.)
 constexpr std::array<Errc, 6> kWrong = {Errc::kInvalidArgument,  Errc::kNotFound,
                                         Errc::kOffsetOutOfRange, Errc::kTrimmed,
@@ -152,7 +147,7 @@ void ResumingReader::choose_start(ResumeState& resume_state, TailOptions& option
     start.kind = TailStart::Kind::kLatest;
   } else if (draw < 6 && !workload_.plan_.unreadable) {
     start.kind = TailStart::Kind::kLast;
-    start.count = random_.below(pick_one(random_, std::array<std::uint64_t, 3>{4, 50, 2000}));
+    start.count = random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 50, 2000}));
     options.follow = false;
     last_count_ = start.count;
     // Where the last records begin is checked when the tail has ended.
@@ -165,7 +160,7 @@ void ResumingReader::choose_filter(TailOptions& options, Wanted& wanted) {
   constexpr std::array<std::string_view, 6> kFilters = {"warn", "1..4",        "debug..info",
                                                         "3",    "info..error", "trace"};
   if (!settle_by_ && random_.chance(1, 2)) {
-    const auto mask = parse_level_filter(pick_one(random_, kFilters));
+    const auto mask = parse_level_filter(pick(random_, kFilters));
     CHECK(mask.has_value());
     options.level_mask = *mask;
   }
@@ -182,7 +177,7 @@ void ResumingReader::open() {
   options.follow = !settle_by_ && random_.chance(2, 3);
   options.skip_gaps = true;
   options.buffer_bytes_max =
-      pick_one(random_, std::array<std::size_t, 3>{1, 200'000, options.buffer_bytes_max});
+      pick(random_, std::array<std::size_t, 3>{1, 200'000, options.buffer_bytes_max});
   Wanted wanted;
   if (reads_all_ || !resume_state_ || (!settle_by_ && random_.chance(1, 8))) {
     resume_state_ = new_resume_state();
@@ -199,7 +194,7 @@ void ResumingReader::open() {
   ends_ = workload_.registry_.ends();
   leave_in_ = cursor_in_ =
       settle_by_ ? std::uint64_t{1} << 60
-                 : 1 + random_.below(pick_one(random_, std::array<std::uint64_t, 3>{4, 60, 2000}));
+                 : 1 + random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 60, 2000}));
   // Sometimes the reader dies later than it has stored its cursor.
   if (random_.chance(1, 4)) leave_in_ += random_.below(20);
   order_checker_ = std::make_unique<TailOrderChecker>(workload_, resume_state_->positions, wanted);

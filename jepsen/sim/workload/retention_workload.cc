@@ -69,17 +69,11 @@ void RetentionWorkload::later() {
 }
 
 void RetentionWorkload::create() {
-  net::Call call;
-  wire::CreateStreamRequest& request = *call.request.mutable_create_stream();
+  wire::CreateStreamRequest request;
   request.set_name(std::string(kName));
   request.set_shards(shards_);
   request.set_retention_ms(retention_ / kMillisecond);
-  call.deadline = world_.now() + kDeadline;
-  call.done = [this](const net::CallResult& result) {
-    if (result.error || !result.response.has_create_stream()) return;
-    id_ = StreamId(result.response.create_stream().stream().id());
-  };
-  client_().call(std::move(call));
+  client_().create_stream(std::move(request), kDeadline, [this](StreamId id) { id_ = id; });
 }
 
 void RetentionWorkload::append() {

@@ -94,6 +94,20 @@ bool is_too_late(const ProducerBatch& batch, const ProducerSettings& settings, M
 
 }  // namespace
 
+Call append_call(SendBatch& send) {
+  Call call;
+  wire::AppendRequest& request = *call.request.mutable_append();
+  request.set_stream(send.shard.stream.value());
+  request.set_shard(send.shard.shard.value());
+  if (send.expected) request.set_expected_offset(send.expected->value());
+  request.set_after_us(to_micros(send.after));
+  call.payload = std::move(send.batch);
+  call.shard = send.shard;
+  call.deadline = send.deadline;
+  call.retry = Retry::kNever;
+  return call;
+}
+
 ProducerBatch& ProducerShard::open_batch(MonotonicTime now) {
   const Duration spread = std::max(settings_.linger, settings_.append_deadline / kDeadlineDivisor);
   if (!queue_.empty() && now - queue_.back().created >= spread) flush();

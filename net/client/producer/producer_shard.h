@@ -67,6 +67,9 @@ struct SendBatch {
   // The batch must get a later append time than this.
   WallTime after{};
 };
+// Returns the call that sends the batch, without a handler. Moves the batch out of `send`.
+[[nodiscard]] Call append_call(SendBatch& send);
+
 // Collects the work that all shards of a producer hand back to it.
 struct ProducerOutput {
   std::vector<SendBatch> sends;

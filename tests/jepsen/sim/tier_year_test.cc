@@ -44,11 +44,8 @@ namespace {
 class TierYear : public testing::Test, public NodeObserver {
  public:
   void on_settled(SimNode& node) override { tier_.observe(node); }
-  void on_send(SimNode& /*node*/, const net::PeerMessage& /*message*/) override {}
   void on_down(SimNode& /*node*/) override { ADD_FAILURE() << "the node is down"; }
   void on_refused(SimNode& /*node*/, const std::string& why) override { ADD_FAILURE() << why; }
-  void on_repairing(SimNode& /*node*/, std::size_t /*groups*/) override {}
-  void on_joining(SimNode& /*node*/) override {}
 
  protected:
   struct Stream {
