@@ -106,13 +106,8 @@ struct BackupReadKeys {
   std::string key_file;
 };
 
-struct BackupListOptions {
-  std::string url;
-  BackupReadKeys keys{};
-  ListFormat format = ListFormat::kTable;
-};
-
-struct BackupVerifyOptions {
+// The options of `backups ls` and `backups verify`.
+struct BackupReadOptions {
   std::string url;
   BackupReadKeys keys{};
   ListFormat format = ListFormat::kTable;
@@ -521,7 +516,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
 // is corrupt; `verify` also returns kLocal if one cannot be authenticated or decrypted, or is from
 // a newer version. They trust the cluster keys of the login or token in `global.access`.
 Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global,
-                                 const BackupListOptions& options,
+                                 const BackupReadOptions& options,
                                  const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
@@ -539,7 +534,7 @@ Result<ExitCode> run_backup_list(Terminal& terminal, const GlobalOptions& global
 }
 
 Result<ExitCode> run_backup_verify(Terminal& terminal, const GlobalOptions& global,
-                                   const BackupVerifyOptions& options,
+                                   const BackupReadOptions& options,
                                    const std::atomic<bool>& interrupted) {
   TRY_ASSIGN(keys, keys_for_reading(global, options.keys));
   TRY_ASSIGN(store, open_for_reading(terminal, options.url, interrupted));
@@ -644,116 +639,103 @@ Action with_access(Outcome (*run)(Terminal&, const GlobalOptions&, const Options
   };
 }
 
-// Holds the arguments of one command line between declare() and prepare().
-struct BackupArguments {
-  std::string url;
-  std::string output = "table";
-  std::optional<std::string> rate;
-  std::optional<std::string> retention;
-  BackupReadKeys keys;
-  std::string cluster;
-  bool accept_loss = false;
-  bool claim = false;
-  bool yes = false;
-  bool including_tier = false;
-  bool now = false;
+class BackupCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override;
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override;
 
-  // Adds the command to `app`, which keeps references to this object.
-  void declare(CLI::App& app);
-  // Returns the action after `app` has parsed `backups`.
-  [[nodiscard]] Result<Action> prepare(const CLI::App& backup) const;
+ private:
+  std::string url_;
+  std::string output_ = "table";
+  std::optional<std::string> rate_;
+  std::optional<std::string> retention_;
+  BackupReadKeys keys_;
+  std::string cluster_;
+  bool accept_loss_ = false;
+  bool claim_ = false;
+  bool yes_ = false;
+  bool including_tier_ = false;
+  bool now_ = false;
 };
 
-void BackupArguments::declare(CLI::App& app) {
+void BackupCommand::declare(CLI::App& app) {
   CLI::App* backup =
       app.add_subcommand("backups", "Create, list, verify and delete cluster backups");
   backup->require_subcommand(1);
   backup->footer(kBackupHelp);
   const auto add_command = [&](const char* name, const char* help) {
     CLI::App* activity = backup->add_subcommand(name, help);
-    activity->add_option("URL", url, "Backup location: an existing directory, or s3://BUCKET/PATH")
+    activity->add_option("URL", url_, "Backup location: an existing directory, or s3://BUCKET/PATH")
         ->required();
     return activity;
   };
   CLI::App* create = add_command("create", "Create an incremental backup");
-  create->add_option("--rate", rate, "Maximum read rate, or 'unlimited' [20MiB/s]");
-  create->add_option("--retention", retention,
+  create->add_option("--rate", rate_, "Maximum read rate, or 'unlimited' [20MiB/s]");
+  create->add_option("--retention", retention_,
                      "Afterwards, delete backups older than this, such as 30d");
-  create->add_flag("--accept-loss", accept_loss,
+  create->add_flag("--accept-loss", accept_loss_,
                    "List the offloaded records that are lost, and give them up");
-  create->add_flag("--claim", claim, "Take the tier over after a clone, a rollback or a recovery");
+  create->add_flag("--claim", claim_, "Take the tier over after a clone, a rollback or a recovery");
   for (CLI::App* activity :
        {create, add_command("ls", "List backups with their time, size and state"),
         add_command("verify", "Read every backup and check that it can be restored")}) {
-    activity->add_option("-o,--output", output, "table or json [table]");
+    activity->add_option("-o,--output", output_, "table or json [table]");
     activity
-        ->add_option("--key-file", keys.key_file, "File with backup keys; the first one encrypts")
+        ->add_option("--key-file", keys_.key_file, "File with backup keys; the first one encrypts")
         // An unset shell variable must not turn encryption off.
         ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
     if (activity == create) continue;
     activity
-        ->add_option("--cluster-key", keys.clusters,
+        ->add_option("--cluster-key", keys_.clusters,
                      "Also trust backups that this public key signed; may be repeated")
         ->allow_extra_args(false);
   }
   backup->add_subcommand("create-key", "Print a new key for encrypting backups");
   CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
-  CLI::Option* const tier = remove->add_flag("--including-tier", including_tier,
+  CLI::Option* const tier = remove->add_flag("--including-tier", including_tier_,
                                              "Also delete the only copy of its offloaded records");
-  remove->add_flag("--now", now, "Delete them even if the cluster has written within three days")
+  remove->add_flag("--now", now_, "Delete them even if the cluster has written within three days")
       ->needs(tier);
-  remove->add_option("CLUSTER", cluster, "The cluster ID, as shown by 'logctl backups ls'")
+  remove->add_option("CLUSTER", cluster_, "The cluster ID, as shown by 'logctl backups ls'")
       ->required();
   for (CLI::App* activity : {create, remove})
-    activity->add_flag("-y,--yes", yes, "Do not ask for confirmation");
+    activity->add_flag("-y,--yes", yes_, "Do not ask for confirmation");
 }
 
-Result<Action> BackupArguments::prepare(const CLI::App& backup) const {
-  TRY_ASSIGN(format, parse_list_format(output));
-  const std::string& name = backup.get_subcommands().front()->get_name();
-  if (name == "ls")
-    return with_access(run_backup_list,
-                       BackupListOptions{.url = url, .keys = keys, .format = format});
-  if (name == "verify")
-    return with_access(run_backup_verify,
-                       BackupVerifyOptions{.url = url, .keys = keys, .format = format});
+Result<Action> BackupCommand::prepare(const CLI::App& parsed, WallTime /*now*/) const {
+  TRY_ASSIGN(format, parse_list_format(output_));
+  const std::string& name = parsed.get_subcommands().front()->get_name();
+  const BackupReadOptions read{.url = url_, .keys = keys_, .format = format};
+  if (name == "ls") return with_access(run_backup_list, read);
+  if (name == "verify") return with_access(run_backup_verify, read);
   if (name == "create-key") {
     return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
   if (name == "delete") {
-    const BackupDeleteOptions options{
-        .url = url, .cluster = cluster, .yes = yes, .including_tier = including_tier, .now = now};
+    const BackupDeleteOptions options{.url = url_,
+                                      .cluster = cluster_,
+                                      .yes = yes_,
+                                      .including_tier = including_tier_,
+                                      .now = now_};
     return [options](Runtime& runtime) {
       return run_backup_delete(runtime.terminal, options, runtime.interrupted);
     };
   }
-  TRY_ASSIGN(bytes, rate_flag("--rate", rate));
-  BackupCreateOptions options{.url = url,
-                              .key_file = keys.key_file,
+  TRY_ASSIGN(bytes, rate_flag("--rate", rate_));
+  BackupCreateOptions options{.url = url_,
+                              .key_file = keys_.key_file,
                               .rate = bytes,
                               .retention = {},
                               .format = format,
-                              .accept_loss = accept_loss,
-                              .claim = claim,
-                              .yes = yes};
-  if (retention) {
-    TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention)));
+                              .accept_loss = accept_loss_,
+                              .claim = claim_,
+                              .yes = yes_};
+  if (retention_) {
+    TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention_)));
     options.retention = duration;
   }
   return with_access(run_backup_create, options);
 }
-
-class BackupCommand final : public Command {
- public:
-  void declare(CLI::App& app) override { arguments_.declare(app); }
-
-  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
-    return arguments_.prepare(parsed);
-  }
-
- private:
-  BackupArguments arguments_;
-};
 
 }  // namespace
 

@@ -304,51 +304,51 @@ Outcome run_consumers_delete(Session& session, const ConsumersDeleteOptions& opt
   return ExitCode::kOk;
 }
 
-// Holds the arguments of one command line between declare() and prepare().
-struct ConsumerArguments {
-  std::string name;
-  std::string stream;  // or STREAM/SHARD
-  // The positions of `logctl tail`.
-  std::optional<std::string> from, since, lines, cursor_file;
-  std::string output = "table";
-  bool yes = false;
-  bool dry_run = false;
+class ConsumersCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override;
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override;
 
-  // Adds the command to `app`, which keeps references to this object.
-  void declare(CLI::App& app);
-  // Returns the action after `app` has parsed `consumers`. Relative times count from `now`.
-  [[nodiscard]] Result<Action> prepare(const CLI::App& consumers, WallTime now) const;
+ private:
+  [[nodiscard]] Result<Action> prepare_seek(ListFormat format, WallTime now) const;
+
+  std::string name_;
+  std::string stream_;  // or STREAM/SHARD
+  // The positions of `logctl tail`.
+  std::optional<std::string> from_, since_, lines_, cursor_file_;
+  std::string output_ = "table";
+  bool yes_ = false;
+  bool dry_run_ = false;
 };
 
-Result<Action> prepare_seek(const ConsumerArguments& arguments, ListFormat format, WallTime now) {
-  const std::array positions = {arguments.from.has_value(), arguments.since.has_value(),
-                                arguments.lines.has_value(), arguments.cursor_file.has_value()};
+Result<Action> ConsumersCommand::prepare_seek(ListFormat format, WallTime now) const {
+  const std::array positions = {from_.has_value(), since_.has_value(), lines_.has_value(),
+                                cursor_file_.has_value()};
   if (std::ranges::count(positions, true) != 1) {
     return fail(Errc::kInvalidArgument,
                 "seek needs one position: --from (start, end, a time or an offset), --since, -n "
                 "or --cursor-file");
   }
-  TRY_ASSIGN(name, parse_shard_name(arguments.stream));
+  TRY_ASSIGN(target, parse_shard_name(stream_));
   // A committed offset cannot skip individual records, so times are append times.
   ReadArguments tail;
-  tail.positionals = {arguments.stream};
+  tail.positionals = {stream_};
   tail.is_tail = true;
   tail.range_by = "append-time";
-  tail.from = arguments.from;
-  tail.since = arguments.since;
-  tail.lines = arguments.lines;
+  tail.from = from_;
+  tail.since = since_;
+  tail.lines = lines_;
   TRY_ASSIGN(read, resolve(std::move(tail), now));
-  return with_client(run_consumers_seek,
-                     ConsumersSeekOptions{.seek = {.name = arguments.name,
-                                                   .stream = name.stream,
-                                                   .shard = name.shard,
-                                                   .dry_run = arguments.dry_run},
-                                          .to = read.start,
-                                          .cursor_file = arguments.cursor_file,
-                                          .format = format});
+  return with_client(run_consumers_seek, ConsumersSeekOptions{.seek = {.name = name_,
+                                                                       .stream = target.stream,
+                                                                       .shard = target.shard,
+                                                                       .dry_run = dry_run_},
+                                                              .to = read.start,
+                                                              .cursor_file = cursor_file_,
+                                                              .format = format});
 }
 
-void ConsumerArguments::declare(CLI::App& app) {
+void ConsumersCommand::declare(CLI::App& app) {
   CLI::App* consumers =
       app.add_subcommand("consumers", "List, describe, move, delete consumer groups");
   consumers->require_subcommand(1);
@@ -359,49 +359,37 @@ void ConsumerArguments::declare(CLI::App& app) {
   CLI::App* seek = consumers->add_subcommand("seek", "Reset the offsets of a consumer group");
   CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
   for (CLI::App* command : {describe, seek, remove}) {
-    command->add_option("NAME", name, "The consumer group: a group.id, or the value of --group")
+    command->add_option("NAME", name_, "The consumer group: a group.id, or the value of --group")
         ->required();
   }
-  seek->add_option("STREAM", stream, "The stream, or STREAM/SHARD")->required();
-  seek->add_option("--from", from, "Continue at start, end, a time, or an offset (STREAM/SHARD)");
-  seek->add_option("-S,--since", since, "Continue with the records appended from this time on");
-  seek->add_option("-n,--lines", lines, "Continue with the last N records of each shard");
-  seek->add_option("--cursor-file", cursor_file, "Continue after the cursor in this file");
-  seek->add_flag("--dry-run", dry_run, "Only show the old and new offsets");
+  seek->add_option("STREAM", stream_, "The stream, or STREAM/SHARD")->required();
+  seek->add_option("--from", from_, "Continue at start, end, a time, or an offset (STREAM/SHARD)");
+  seek->add_option("-S,--since", since_, "Continue with the records appended from this time on");
+  seek->add_option("-n,--lines", lines_, "Continue with the last N records of each shard");
+  seek->add_option("--cursor-file", cursor_file_, "Continue after the cursor in this file");
+  seek->add_flag("--dry-run", dry_run_, "Only show the old and new offsets");
   seek->footer(kConsumersSeekHelp);
   for (CLI::App* command : {list, describe, seek}) {
-    command->add_option("-o,--output", output, "table or json [table]");
+    command->add_option("-o,--output", output_, "table or json [table]");
   }
-  remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
-  remove->add_flag("--dry-run", dry_run, "Only show what would be deleted");
+  remove->add_flag("-y,--yes", yes_, "Do not ask for confirmation");
+  remove->add_flag("--dry-run", dry_run_, "Only show what would be deleted");
   remove->footer(kConsumersDeleteHelp);
 }
 
-Result<Action> ConsumerArguments::prepare(const CLI::App& consumers, WallTime now) const {
-  TRY_ASSIGN(format, parse_list_format(output));
-  const std::string& action = consumers.get_subcommands().front()->get_name();
+Result<Action> ConsumersCommand::prepare(const CLI::App& parsed, WallTime now) const {
+  TRY_ASSIGN(format, parse_list_format(output_));
+  const std::string& action = parsed.get_subcommands().front()->get_name();
   if (action == "ls")
     return with_client(run_consumers_list, ConsumersListOptions{.format = format});
-  if (name.empty()) return fail(Errc::kInvalidArgument, "NAME must not be empty");
-  if (action == "seek") return prepare_seek(*this, format, now);
+  if (name_.empty()) return fail(Errc::kInvalidArgument, "NAME must not be empty");
+  if (action == "seek") return prepare_seek(format, now);
   if (action == "delete")
     return with_client(run_consumers_delete,
-                       ConsumersDeleteOptions{.name = name, .yes = yes, .dry_run = dry_run});
+                       ConsumersDeleteOptions{.name = name_, .yes = yes_, .dry_run = dry_run_});
   return with_client(run_consumers_describe,
-                     ConsumersDescribeOptions{.name = name, .format = format});
+                     ConsumersDescribeOptions{.name = name_, .format = format});
 }
-
-class ConsumersCommand final : public Command {
- public:
-  void declare(CLI::App& app) override { arguments_.declare(app); }
-
-  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
-    return arguments_.prepare(parsed, now);
-  }
-
- private:
-  ConsumerArguments arguments_;
-};
 
 }  // namespace
 

@@ -297,58 +297,58 @@ Outcome run_balance(Session& session, const BalanceOptions& options) {
   return ExitCode::kOk;
 }
 
-// The arguments of `logctl shards ...` and `logctl balance`, between declare() and prepare().
-struct ShardArguments {
-  std::string stream;  // for a move: STREAM/SHARD
-  std::string to;
-  std::string state;
-  std::string output = "table";
-  bool dry_run = false;
+// `logctl shards ...` and `logctl balance`.
+class ShardsCommand final : public Command {
+ public:
+  void declare(CLI::App& app) override;
+  Result<Action> prepare(const CLI::App& parsed, WallTime now) const override;
 
-  // Adds the commands to `app`, which keeps references to this object.
-  void declare(CLI::App& app);
-  // Returns the action after `app` has parsed `parsed`, one of the two.
-  [[nodiscard]] Result<Action> prepare(const CLI::App& parsed) const;
+ private:
+  std::string stream_;  // for a move: STREAM/SHARD
+  std::string to_;
+  std::string state_;
+  std::string output_ = "table";
+  bool dry_run_ = false;
 };
 
-void ShardArguments::declare(CLI::App& app) {
+void ShardsCommand::declare(CLI::App& app) {
   CLI::App* shards = app.add_subcommand("shards", "List the busiest shards, or move one");
   shards->require_subcommand(1);
   shards->footer(kShardsHelp);
   CLI::App* list = shards->add_subcommand("ls", "Show the load and location of shards");
-  list->add_option("STREAM", stream,
+  list->add_option("STREAM", stream_,
                    "Show all shards of this stream, also idle ones; or STREAM/SHARD");
   list->footer(kShardsListHelp);
   CLI::App* move = shards->add_subcommand("move", "Move a shard to another group");
-  move->add_option("SHARD", stream, "The shard, as STREAM/SHARD")->required();
-  move->add_option("--to", to, "The ID of the target group")->required();
+  move->add_option("SHARD", stream_, "The shard, as STREAM/SHARD")->required();
+  move->add_option("--to", to_, "The ID of the target group")->required();
   move->footer(kShardsMoveHelp);
   CLI::App* balance = app.add_subcommand("balance", "Show or control automatic rebalancing");
-  balance->add_option("STATE", state, "Turn rebalancing on or off");
-  balance->add_flag("--dry-run", dry_run, "Show all planned moves, even while rebalancing is off");
+  balance->add_option("STATE", state_, "Turn rebalancing on or off");
+  balance->add_flag("--dry-run", dry_run_, "Show all planned moves, even while rebalancing is off");
   balance->footer(kBalanceHelp);
   for (CLI::App* command : {list, balance})
-    command->add_option("-o,--output", output, "table or json [table]");
+    command->add_option("-o,--output", output_, "table or json [table]");
 }
 
-Result<Action> ShardArguments::prepare(const CLI::App& parsed) const {
-  TRY_ASSIGN(format, parse_list_format(output));
+Result<Action> ShardsCommand::prepare(const CLI::App& parsed, WallTime /*now*/) const {
+  TRY_ASSIGN(format, parse_list_format(output_));
   if (parsed.get_name() == "balance") {
-    if (!state.empty() && state != "on" && state != "off") {
-      return fail(Errc::kInvalidArgument, "balance takes 'on' or 'off', not '" + state + "'");
+    if (!state_.empty() && state_ != "on" && state_ != "off") {
+      return fail(Errc::kInvalidArgument, "balance takes 'on' or 'off', not '" + state_ + "'");
     }
-    if (!state.empty() && dry_run) {
+    if (!state_.empty() && dry_run_) {
       return fail(Errc::kInvalidArgument,
-                  "--dry-run cannot be used with " + state + "; omit one of the two");
+                  "--dry-run cannot be used with " + state_ + "; omit one of the two");
     }
-    BalanceOptions options{.on = std::nullopt, .dry_run = dry_run, .format = format};
-    if (!state.empty()) options.on = state == "on";
+    BalanceOptions options{.on = std::nullopt, .dry_run = dry_run_, .format = format};
+    if (!state_.empty()) options.on = state_ == "on";
     return with_client(run_balance, options);
   }
   const bool lists = parsed.get_subcommands().front()->get_name() == "ls";
-  if (lists && stream.empty())
+  if (lists && stream_.empty())
     return with_client(run_shards_list, ShardsListOptions{.stream = {}, .format = format});
-  TRY_ASSIGN(name, parse_shard_name(stream));
+  TRY_ASSIGN(name, parse_shard_name(stream_));
   if (lists)
     return with_client(
         run_shards_list,
@@ -358,24 +358,12 @@ Result<Action> ShardArguments::prepare(const CLI::App& parsed) const {
                                             "/0; 'logctl shards ls " + name.stream +
                                             "' lists them");
   }
-  TRY_ASSIGN(group, flag_value("--to", parse_whole_number(to, UINT32_MAX)));
+  TRY_ASSIGN(group, flag_value("--to", parse_whole_number(to_, UINT32_MAX)));
   return with_client(run_shards_move,
                      ShardsMoveOptions{.stream = name.stream,
                                        .shard = *name.shard,
                                        .to = GroupId(static_cast<std::uint32_t>(group))});
 }
-
-class ShardsCommand final : public Command {
- public:
-  void declare(CLI::App& app) override { arguments_.declare(app); }
-
-  Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
-    return arguments_.prepare(parsed);
-  }
-
- private:
-  ShardArguments arguments_;
-};
 
 }  // namespace
 

@@ -559,6 +559,12 @@ Result<AccessRule> parse_rule(std::string_view text) {
                   nearest ? fmt::format("; did you mean '{}'?", *nearest) : ""));
 }
 
+// Adds a flag that takes one value, and may be repeated.
+void add_repeated(CLI::App* command, const char* flag, std::vector<std::string>& values,
+                  const char* help) {
+  command->add_option(flag, values, help)->expected(1)->allow_extra_args(false)->take_all();
+}
+
 void declare_settings(CLI::App* command, UserArguments& arguments) {
   if (command->get_parent()->get_name() == "roles") {
     command->add_option("ROLE", arguments.user, "The name of the role")->required();
@@ -569,13 +575,13 @@ void declare_settings(CLI::App* command, UserArguments& arguments) {
   }
   command->add_flag("--admin", arguments.admin,
                     "Allow all operations on all streams, and managing users");
-  const auto rule = [command](const char* flag, std::vector<std::string>& names, const char* help) {
-    command->add_option(flag, names, help)->expected(1)->allow_extra_args(false)->take_all();
-  };
-  rule("--read", arguments.read, "Read these streams: NAME, or a prefix followed by '*'");
-  rule("--write", arguments.write, "Append to these streams, and create them");
-  rule("--manage", arguments.manage, "Create, change, trim and delete these streams");
-  rule("--group", arguments.group, "Use, reposition and delete these consumer groups");
+  add_repeated(command, "--read", arguments.read,
+               "Read these streams: NAME, or a prefix followed by '*'");
+  add_repeated(command, "--write", arguments.write, "Append to these streams, and create them");
+  add_repeated(command, "--manage", arguments.manage,
+               "Create, change, trim and delete these streams");
+  add_repeated(command, "--group", arguments.group,
+               "Use, reposition and delete these consumer groups");
   command->add_option("--write-rate", arguments.write_rate,
                       "Write quota per node, such as 10MiB/s, or 'unlimited'");
   command->add_option("--read-rate", arguments.read_rate,
@@ -669,10 +675,8 @@ void UserArguments::declare(CLI::App& app) {
   add->footer(kUsersAddHelp);
   CLI::App* set = users->add_subcommand("set", "Change the permissions and quotas of a user");
   declare_settings(set, *this);
-  set->add_option("--revoke", revoked, "Revoke a permission, such as 'read app-*' (see 'users ls')")
-      ->expected(1)
-      ->allow_extra_args(false)
-      ->take_all();
+  add_repeated(set, "--revoke", revoked,
+               "Revoke a permission, such as 'read app-*' (see 'users ls')");
   set->footer(kUsersSetHelp);
   users->add_subcommand("ls", "List users with their permissions and keys")
       ->add_option("-o,--output", output, "table or json [table]");
@@ -695,19 +699,16 @@ void UserArguments::declare_roles(CLI::App& app) {
   CLI::App* roles = app.add_subcommand("roles", "Grant permissions to the users of single sign-on");
   roles->require_subcommand(1);
   roles->footer(kRolesHelp);
-  const auto repeated = [](CLI::App* command, const char* flag, std::vector<std::string>& values,
-                           const char* help) {
-    command->add_option(flag, values, help)->expected(1)->allow_extra_args(false)->take_all();
-  };
   CLI::App* add = roles->add_subcommand("add", "Add a role");
   CLI::App* set =
       roles->add_subcommand("set", "Change the permissions, quotas and matches of a role");
   for (CLI::App* const command : {add, set}) {
     declare_settings(command, *this);
-    repeated(command, "--match", matches, "Who has the role: PROVIDER:CLAIM=VALUE");
+    add_repeated(command, "--match", matches, "Who has the role: PROVIDER:CLAIM=VALUE");
   }
-  repeated(set, "--revoke", revoked, "Revoke a permission, such as 'read app-*' (see 'roles ls')");
-  repeated(set, "--unmatch", unmatches, "Remove a match");
+  add_repeated(set, "--revoke", revoked,
+               "Revoke a permission, such as 'read app-*' (see 'roles ls')");
+  add_repeated(set, "--unmatch", unmatches, "Remove a match");
   roles->add_subcommand("ls", "List roles with their matches and permissions")
       ->add_option("-o,--output", output, "table or json [table]");
   CLI::App* remove = roles->add_subcommand("rm", "Remove a role");
