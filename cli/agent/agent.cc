@@ -30,7 +30,6 @@
 #include "cli/agent/journal_follower.h"
 #include "cli/agent/sent_record_recovery.h"
 #include "cli/append/append_options.h"
-#include "cli/append/append_report.h"
 #include "cli/append/destination_stream.h"
 #include "cli/config/global_flags.h"
 #include "cli/config/session.h"

@@ -3,9 +3,7 @@
 // Compares the objects of a plan, and formats the plan for its reviewer.
 
 #include <boost/json/object.hpp>
-#include <cstddef>
 #include <string>
-#include <string_view>
 
 #include "cli/apply/plan.h"
 

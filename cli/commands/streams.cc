@@ -22,7 +22,6 @@
 #include <vector>
 
 #include "cli/apply/data_loss.h"
-#include "cli/apply/diff.h"
 #include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"

@@ -22,7 +22,6 @@
 #include "jepsen/live/timeline.h"
 #include "jepsen/live/workload.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 
 namespace lignum::jepsen::live {
 

@@ -18,7 +18,6 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
-#include "net/peer/peer_message.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"

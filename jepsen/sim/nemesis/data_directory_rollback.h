@@ -17,7 +17,6 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
-#include "net/peer/peer_message.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"

@@ -29,7 +29,6 @@
 #include "jepsen/sim/workload/placement_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "jepsen/sim/workload/tier_workload.h"
-#include "net/peer/peer_message.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"

@@ -24,7 +24,6 @@
 #include "jepsen/sim/workload/placement_workload.h"
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/client/client.h"
-#include "net/peer/peer_message.h"
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/random.h"

@@ -23,7 +23,6 @@
 #include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
-#include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"

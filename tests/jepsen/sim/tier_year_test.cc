@@ -28,7 +28,6 @@
 #include "net/backup/cluster_reader.h"
 #include "net/backup/repository.h"
 #include "net/client/client.h"
-#include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
 #include "net/wire/call.h"
