@@ -25,7 +25,7 @@
 
 namespace lignum::cli {
 
-class FakeClient final : public Client {
+class FakeClient : public Client {
  public:
   struct Stored {
     Record record;

@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <algorithm>
 #include <chrono>
@@ -19,7 +18,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -34,6 +32,7 @@
 #include "raft/base/error.h"
 #include "storage/format/record_fields.h"
 #include "tests/cli/fake_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -133,9 +132,8 @@ TEST(FollowState, RoundTripsAndRejectsMalformedText) {
 }
 
 TEST(FollowState, FileOfNewerVersionIsRefusedAndUnchanged) {
-  std::string directory = testing::TempDir() + "lignum-state-XXXXXX";
-  ASSERT_NE(::mkdtemp(directory.data()), nullptr);
-  const std::string path = directory + "/state.json";
+  const TemporaryDirectory directory;
+  const std::string path = directory.path() + "/state.json";
   const std::string text = R"({"version":2})";
   std::ofstream(path) << text;
   const auto file = StateFile::open(path);
@@ -145,7 +143,6 @@ TEST(FollowState, FileOfNewerVersionIsRefusedAndUnchanged) {
   EXPECT_EQ(state.error().code(), Errc::kUnsupported);
   EXPECT_THAT(state.error().message(), HasSubstr("newer version"));
   EXPECT_EQ(fs::file_size(path), text.size());
-  fs::remove_all(directory);
 }
 
 TEST(Rotation, RecognizesRotatedFileNames) {
@@ -161,16 +158,7 @@ TEST(Rotation, RecognizesRotatedFileNames) {
 
 class FollowTest : public testing::Test {
  protected:
-  FollowTest() {
-    std::string pattern = testing::TempDir() + "lignum-follow-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
-    log_ = directory_ + "/app.log";
-    start();
-  }
-  ~FollowTest() override {
-    std::error_code ignored;
-    fs::remove_all(directory_, ignored);
-  }
+  FollowTest() { start(); }
 
   // Starts a run from the state that the previous run saved.
   void start(FileSet::Options options = {}) {
@@ -258,8 +246,9 @@ class FollowTest : public testing::Test {
     return values;
   }
 
-  std::string directory_;
-  std::string log_;
+  const TemporaryDirectory temporary_;
+  const std::string directory_ = temporary_.path();
+  std::string log_ = directory_ + "/app.log";
   FollowState state_;
   std::optional<FileSet> files_;
   std::map<std::uint32_t, std::uint64_t> positions_;

@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <chrono>
 #include <cstdint>
@@ -15,7 +14,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -43,16 +41,7 @@ constexpr TimeMs kJanuary = 1'767'600'000'000;  // 2026-01-05T08:00:00Z
 
 class FollowLines : public testing::Test {
  protected:
-  FollowLines() {
-    std::string pattern = testing::TempDir() + "lignum-lines-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
-    path_ = directory_ + "/app.log";
-    write("");
-  }
-  ~FollowLines() override {
-    std::error_code ignored;
-    fs::remove_all(directory_, ignored);
-  }
+  FollowLines() { write(""); }
 
   void write(std::string_view text) const {
     std::ofstream(path_, std::ios::binary | std::ios::app) << text;
@@ -89,8 +78,8 @@ class FollowLines : public testing::Test {
     return lines;
   }
 
-  std::string directory_;
-  std::string path_;
+  const TemporaryDirectory directory_;
+  std::string path_ = directory_.path() + "/app.log";
   ingest::InputOptions input_{.from_file = true};
   JoinRule rule_{.containers = true};
   std::uint64_t position_ = 0;
@@ -192,8 +181,8 @@ TEST_F(FollowLines, RawModeKeepsLinesVerbatim) {
 }
 
 TEST_F(FollowLines, DerivesKubernetesFieldsFromPath) {
-  fs::create_directories(directory_ + "/pods/shop_cart-7d9_0f3c/web");
-  path_ = directory_ + "/pods/shop_cart-7d9_0f3c/web/0.log";
+  fs::create_directories(directory_.path() + "/pods/shop_cart-7d9_0f3c/web");
+  path_ = directory_.path() + "/pods/shop_cart-7d9_0f3c/web/0.log";
   write("2026-01-05T08:00:00Z stdout F one\n");
   input_.fields = {{.name = "pod", .value = "mine"}};
   start();

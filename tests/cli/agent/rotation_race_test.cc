@@ -8,7 +8,6 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/types.h>
@@ -27,7 +26,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <system_error>
 #include <tuple>
 #include <unordered_map>
 #include <utility>
@@ -42,6 +40,7 @@
 #include "raft/base/check.h"
 #include "raft/base/random.h"
 #include "storage/format/record_fields.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -54,18 +53,10 @@ constexpr std::int64_t kMs = 1'000'000;
 // A temporary directory whose files have simulated timestamps. Only one may exist at a time.
 class SimulatedDirectory {
  public:
-  SimulatedDirectory() {
-    std::string pattern = testing::TempDir() + "lignum-race-XXXXXX";
-    path_ = ::mkdtemp(pattern.data());
-    current = this;
-  }
+  SimulatedDirectory() { current = this; }
   SimulatedDirectory(const SimulatedDirectory&) = delete;
   SimulatedDirectory& operator=(const SimulatedDirectory&) = delete;
-  ~SimulatedDirectory() {
-    current = nullptr;
-    std::error_code ignored;
-    fs::remove_all(path_, ignored);
-  }
+  ~SimulatedDirectory() { current = nullptr; }
 
   [[nodiscard]] const fs::path& path() const { return path_; }
   void append(const std::string& path, const std::string& text) {
@@ -139,7 +130,8 @@ class SimulatedDirectory {
   // Gives the directory a new modification time that is so old that the agent does not wait.
   void touch() { fs::last_write_time(path_, changed_at_ += std::chrono::seconds(1)); }
 
-  fs::path path_;
+  const TemporaryDirectory directory_;
+  const fs::path path_ = directory_.path();
   std::map<std::uint64_t, Times> times_;
   fs::file_time_type changed_at_ = fs::file_time_type::clock::now() - std::chrono::days(365);
 };

@@ -2,7 +2,6 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <atomic>
 #include <chrono>
@@ -11,7 +10,6 @@
 #include <filesystem>
 #include <optional>
 #include <string>
-#include <system_error>
 #include <vector>
 
 #include "cli/bench/baseline_benchmark.h"
@@ -24,6 +22,7 @@
 #include "raft/base/types.h"
 #include "storage/format/compression.h"
 #include "tests/cli/fake_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -227,14 +226,6 @@ TEST(BenchStreams, PinnedStreamsUseDistinctGroupsAndAreRemoved) {
 
 class BaselineTest : public testing::Test {
  protected:
-  BaselineTest() {
-    std::string pattern = testing::TempDir() + "lignum-limit-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
-  }
-  ~BaselineTest() override {
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
-  }
   // A busy machine may complete no append in a short run, so this doubles the duration until one
   // completes.
   static Result<RunResult> run_until_measured(BaselineBenchmark& rig, Workload& workload) {
@@ -245,12 +236,12 @@ class BaselineTest : public testing::Test {
       workload.duration *= 2;
     }
   }
-  std::string directory_;
+  const TemporaryDirectory directory_;
 };
 
 TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
   {
-    auto rig = BaselineBenchmark::make({.directory = directory_,
+    auto rig = BaselineBenchmark::make({.directory = directory_.path(),
                                         .files = 2,
                                         .replicas = 3,
                                         .kind = BaselineBenchmark::Files::kGrowing});
@@ -264,11 +255,11 @@ TEST_F(BaselineTest, RunsWithThreeReplicasAndRemovesItsFiles) {
     EXPECT_GT(result->server_cpu_seconds, 0);
     EXPECT_EQ(result->note, "growing files");
   }
-  EXPECT_TRUE(std::filesystem::is_empty(directory_));
+  EXPECT_TRUE(std::filesystem::is_empty(directory_.path()));
 }
 
 TEST_F(BaselineTest, RunsOpenLoopWithPrewrittenFilesAndLargeRecords) {
-  auto rig = BaselineBenchmark::make({.directory = directory_,
+  auto rig = BaselineBenchmark::make({.directory = directory_.path(),
                                       .files = 1,
                                       .replicas = 1,
                                       .kind = BaselineBenchmark::Files::kRecycled});
@@ -288,17 +279,17 @@ TEST_F(BaselineTest, RunsOpenLoopWithPrewrittenFilesAndLargeRecords) {
 
 // A mistyped mount point would measure another disk.
 TEST_F(BaselineTest, DoesNotCreateMissingDirectory) {
-  const auto rig = BaselineBenchmark::make({.directory = directory_ + "/none",
+  const auto rig = BaselineBenchmark::make({.directory = directory_.path() + "/none",
                                             .files = 1,
                                             .replicas = 1,
                                             .kind = BaselineBenchmark::Files::kGrowing});
   ASSERT_FALSE(rig);
   EXPECT_EQ(rig.error().code(), Errc::kNotFound);
-  EXPECT_FALSE(std::filesystem::exists(directory_ + "/none"));
+  EXPECT_FALSE(std::filesystem::exists(directory_.path() + "/none"));
 }
 
 TEST_F(BaselineTest, InterruptCancelsRun) {
-  auto rig = BaselineBenchmark::make({.directory = directory_,
+  auto rig = BaselineBenchmark::make({.directory = directory_.path(),
                                       .files = 1,
                                       .replicas = 1,
                                       .kind = BaselineBenchmark::Files::kGrowing});

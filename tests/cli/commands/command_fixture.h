@@ -3,10 +3,8 @@
 // Runs logctl commands against a fake client and captures their output.
 
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <atomic>
-#include <filesystem>
 #include <fstream>
 #include <functional>
 #include <ios>
@@ -14,7 +12,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -32,6 +29,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "tests/cli/fake_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 
@@ -77,15 +75,6 @@ inline CommandResult run_logctl(Client& client, const std::vector<std::string>& 
 
 class CommandTest : public testing::Test {
  protected:
-  CommandTest() {
-    std::string pattern = testing::TempDir() + "lignum-commands-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
-  }
-  ~CommandTest() override {
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
-  }
-
   std::string file(std::string_view text) {
     std::string path = directory_ + "/input" + std::to_string(files_++);
     std::ofstream(path, std::ios::binary) << text;
@@ -121,7 +110,8 @@ class CommandTest : public testing::Test {
   Client* asked_ = &client_;
   GlobalOptions global_;
   std::atomic<bool> interrupted_{false};
-  std::string directory_;
+  const TemporaryDirectory temporary_;
+  const std::string directory_ = temporary_.path();
   int files_ = 0;
 };
 

@@ -5,16 +5,14 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
-#include <filesystem>
 #include <string>
 #include <string_view>
-#include <system_error>
 
 #include "cli/config/text_file.h"
 #include "net/client/client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -33,18 +31,12 @@ std::string login_of(const std::string& user) {
 class Access : public testing::Test {
  protected:
   Access() {
-    std::string pattern = testing::TempDir() + "lignum-access-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
     config_ =
         file("config.toml", "current = \"prod\"\n[contexts.prod]\nlogin = \"" + login_of("prod") +
                                 "\"\n[contexts.test]\nendpoints = [\"test:1\"]\n");
   }
-  ~Access() override {
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
-  }
   std::string file(const std::string& name, std::string_view text) {
-    const std::string path = directory_ + "/" + name;
+    const std::string path = directory_.path() + "/" + name;
     EXPECT_TRUE(replace_text_file(path, text, FileReaders::kOwner));
     return path;
   }
@@ -59,7 +51,7 @@ class Access : public testing::Test {
 
   AccessFlags words_;
   std::string config_;
-  std::string directory_;
+  const TemporaryDirectory directory_;
 };
 
 // Credentials and endpoints each come from the highest-precedence source that provides them.
@@ -91,7 +83,7 @@ TEST_F(Access, ExplicitContextIgnoresEnvironmentCredentials) {
 }
 
 TEST_F(Access, DefaultsToLocalhost) {
-  const auto access = choose_access({}, directory_ + "/missing");
+  const auto access = choose_access({}, directory_.path() + "/missing");
   ASSERT_TRUE(access);
   EXPECT_THAT(access->endpoints, ElementsAre("127.0.0.1:7400"));
   EXPECT_FALSE(access->identifies());
@@ -122,8 +114,8 @@ TEST_F(Access, ValidatesOnlySelectedSources) {
 }
 
 TEST_F(Access, ErrorNamesInvalidFile) {
-  words_.token_file = directory_ + "/none";
-  EXPECT_EQ(chosen(), "--token-file: there is no file '" + directory_ + "/none'");
+  words_.token_file = directory_.path() + "/none";
+  EXPECT_EQ(chosen(), "--token-file: there is no file '" + directory_.path() + "/none'");
   words_.token_file = file("token", "\n");
   EXPECT_THAT(chosen(), HasSubstr("--token-file: "));
   words_.login_file = file("login", "\n");

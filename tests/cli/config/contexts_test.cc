@@ -2,13 +2,11 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <filesystem>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -17,6 +15,7 @@
 #include "cli/output/exit_code.h"
 #include "net/client/connection_string.h"
 #include "raft/base/error.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::cli {
 namespace {
@@ -120,31 +119,23 @@ TEST(ConfigPath, FollowsXdg) {
 
 class Files : public testing::Test {
  protected:
-  Files() {
-    std::string pattern = testing::TempDir() + "lignum-cli-XXXXXX";
-    directory_ = ::mkdtemp(pattern.data());
-  }
-  ~Files() override {
-    std::error_code ignored;
-    std::filesystem::remove_all(directory_, ignored);
-  }
-  std::string directory_;
+  const TemporaryDirectory directory_;
 };
 
 TEST_F(Files, AreReplacedAtomically) {
-  const std::string path = directory_ + "/f";
+  const std::string path = directory_.path() + "/f";
   EXPECT_EQ(*read_text_file(path), std::nullopt);
   ASSERT_TRUE(replace_text_file(path, "one\n"));
   ASSERT_TRUE(replace_text_file(path, "two\n"));
   EXPECT_EQ(*read_text_file(path), "two\n");
   EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
-  const auto nowhere = replace_text_file(directory_ + "/no/f", "x");
+  const auto nowhere = replace_text_file(directory_.path() + "/no/f", "x");
   ASSERT_FALSE(nowhere);
   EXPECT_EQ(nowhere.error().code(), Errc::kIo);
 }
 
 TEST_F(Files, CursorRoundTrips) {
-  const std::string path = directory_ + "/cursor";
+  const std::string path = directory_.path() + "/cursor";
   EXPECT_EQ(*load_cursor(path), std::nullopt);
   ASSERT_TRUE(store_cursor(path, "v2:7:0=12"));
   EXPECT_EQ(*load_cursor(path), "v2:7:0=12");
@@ -152,7 +143,7 @@ TEST_F(Files, CursorRoundTrips) {
 
 // All cases have the same exit code, and every message explains how to recover.
 TEST_F(Files, CorruptCursorErrorNamesFileAndPosition) {
-  const std::string path = directory_ + "/cursor";
+  const std::string path = directory_.path() + "/cursor";
   for (const auto& [text, complaint] : std::vector<std::pair<std::string, std::string_view>>{
            {"", "it is empty"},
            {"\n", "byte 0"},
@@ -179,15 +170,15 @@ TEST_F(Files, CorruptCursorErrorNamesFileAndPosition) {
 }
 
 TEST_F(Files, CursorWritabilityCheckLeavesNoFiles) {
-  const std::string path = directory_ + "/cursor";
+  const std::string path = directory_.path() + "/cursor";
   ASSERT_TRUE(check_cursor_writable(path));
-  EXPECT_TRUE(std::filesystem::is_empty(directory_));
+  EXPECT_TRUE(std::filesystem::is_empty(directory_.path()));
   ASSERT_TRUE(store_cursor(path, "v2:7:0=12"));
   ASSERT_TRUE(check_cursor_writable(path));
   EXPECT_EQ(*load_cursor(path), "v2:7:0=12");
   EXPECT_FALSE(std::filesystem::exists(path + ".tmp"));
   for (const std::string& wrong :
-       {directory_ + "/no/cursor", directory_, std::string("/dev/null")}) {
+       {directory_.path() + "/no/cursor", directory_.path(), std::string("/dev/null")}) {
     const auto checked = check_cursor_writable(wrong);
     ASSERT_FALSE(checked) << wrong;
     EXPECT_EQ(exit_code(checked.error().code()), ExitCode::kLocal);
@@ -199,7 +190,7 @@ TEST_F(Files, CursorWritabilityCheckLeavesNoFiles) {
 
 // A crash has left a temporary file that other users can read.
 TEST_F(Files, ConfigWithKeysIsReadableOnlyByOwner) {
-  const std::string path = directory_ + "/config.toml";
+  const std::string path = directory_.path() + "/config.toml";
   ASSERT_TRUE(replace_text_file(path + ".tmp", "half"));
   ASSERT_TRUE(is_readable_by_others(path + ".tmp"));
   Contexts contexts;
