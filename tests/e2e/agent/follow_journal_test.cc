@@ -21,6 +21,7 @@
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -310,11 +311,7 @@ TEST_F(Journal, ReportsFileDeletedBeforeRead) {
   const fs::path errors = here_.path() / "errors";
   const Process running({.command = command(), .errors = errors});
   const auto tells = [&](std::string_view words) {
-    const auto until = std::chrono::steady_clock::now() + kPatience;
-    while (read_file(errors).find(words) == std::string::npos) {
-      if (std::chrono::steady_clock::now() > until) return false;
-    }
-    return true;
+    return eventually([&] { return read_file(errors).contains(words); });
   };
   ASSERT_TRUE(tells("follow is waiting"));
   fs::remove(directory_ / "system.journal");

@@ -29,6 +29,7 @@
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/random.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -158,12 +159,11 @@ class Cluster {
       nodes_.at(i).set_flags({"--join", nodes_[0].endpoint()});
       ASSERT_TRUE(nodes_.at(i).start()) << nodes_.at(i).errors();
     }
-    const auto until = Clock::now() + kPatience;
-    while (!nodes_[0]
-                .logctl({"cluster", "status", "-o", "json"})
-                .out.contains("\"failure_tolerance\":1,")) {
-      ASSERT_LT(Clock::now(), until);
-    }
+    ASSERT_TRUE(eventually([&] {
+      return nodes_[0]
+          .logctl({"cluster", "status", "-o", "json"})
+          .out.contains("\"failure_tolerance\":1,");
+    }));
     ASSERT_EQ(nodes_[0].logctl({"streams", "create", "app"}).exit_code, 0);
   }
   [[nodiscard]] std::vector<std::string> endpoints() const {

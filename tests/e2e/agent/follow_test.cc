@@ -21,6 +21,7 @@
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -78,11 +79,7 @@ class Follow : public testing::Test {
 
   // Waits until `words` appear on the standard error of the agent.
   [[nodiscard]] bool tells(std::string_view words) const {
-    const auto until = std::chrono::steady_clock::now() + kPatience;
-    while (read_file(here_.path() / "errors").find(words) == std::string::npos) {
-      if (std::chrono::steady_clock::now() > until) return false;
-    }
-    return true;
+    return eventually([&] { return read_file(here_.path() / "errors").contains(words); });
   }
   [[nodiscard]] std::string records() const {
     return node_.logctl({"read", "app", "-o", "cat"}).out;
@@ -96,11 +93,7 @@ class Follow : public testing::Test {
   }
   // Waits until `words` appear in the state file.
   [[nodiscard]] bool stores(std::string_view words) const {
-    const auto until = std::chrono::steady_clock::now() + kPatience;
-    while (!fs::exists(state_) || read_file(state_).find(words) == std::string::npos) {
-      if (std::chrono::steady_clock::now() > until) return false;
-    }
-    return true;
+    return eventually([&] { return fs::exists(state_) && read_file(state_).contains(words); });
   }
   // Waits until the agent has found the file that is currently at the log's path.
   [[nodiscard]] bool finds_log() const {
@@ -111,11 +104,8 @@ class Follow : public testing::Test {
   // Waits until the last written line has been appended.
   [[nodiscard]] bool caught_up() const {
     const std::string last = "line " + std::to_string(written_ - 1) + "\n";
-    const auto until = std::chrono::steady_clock::now() + kPatience;
-    while (node_.logctl({"tail", "app", "-n", "1", "-o", "cat"}).out != last) {
-      if (std::chrono::steady_clock::now() > until) return false;
-    }
-    return true;
+    return eventually(
+        [&] { return node_.logctl({"tail", "app", "-n", "1", "-o", "cat"}).out == last; });
   }
 
   Node node_;
@@ -333,14 +323,11 @@ TEST_F(Follow, ReadsMoreFilesThanDescriptorLimit) {
                               (here_.path() / "many").native() + "/*' app --state-file " + state_;
   const Process agent(
       {.command = {"/bin/sh", "-c", command}, .environment = {"LOGCTL_CONFIG=/nonexistent"}});
-  const auto until = std::chrono::steady_clock::now() + kPatience;
-  while (node_.logctl({"count", "app"}).out != std::to_string(kFiles) + "\n") {
-    ASSERT_LT(std::chrono::steady_clock::now(), until);
-  }
+  ASSERT_TRUE(eventually(
+      [&] { return node_.logctl({"count", "app"}).out == std::to_string(kFiles) + "\n"; }));
   std::ofstream(here_.path() / "many" / "0", std::ios::app) << "one more\n";
-  while (node_.logctl({"count", "app"}).out != std::to_string(kFiles + 1) + "\n") {
-    ASSERT_LT(std::chrono::steady_clock::now(), until);
-  }
+  ASSERT_TRUE(eventually(
+      [&] { return node_.logctl({"count", "app"}).out == std::to_string(kFiles + 1) + "\n"; }));
 }
 
 }  // namespace

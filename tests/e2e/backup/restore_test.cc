@@ -29,6 +29,7 @@
 #include "storage/io/sleep.h"
 #include "storage/text/units.h"
 #include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/eventually.h"
 #include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
@@ -81,12 +82,11 @@ TEST(Restore, RestoredClusterReplicatesAllRecords) {
   for (std::size_t i = 1; i < nodes.size(); ++i) {
     nodes.at(i) = start(home.path() / std::to_string(i + 1), {"--join=" + nodes[0]->endpoint()});
   }
-  const auto end = std::chrono::steady_clock::now() + kPatience;
-  while (!nodes[2]
-              ->logctl({"cluster", "status", "-o", "json"})
-              .out.contains("\"failure_tolerance\":1,")) {
-    ASSERT_LT(std::chrono::steady_clock::now(), end) << nodes[0]->errors();
-  }
+  ASSERT_TRUE(eventually([&] {
+    return nodes[2]
+        ->logctl({"cluster", "status", "-o", "json"})
+        .out.contains("\"failure_tolerance\":1,");
+  })) << nodes[0]->errors();
   // The other nodes must have replicated everything from the restored one.
   nodes[0]->kill();
   EXPECT_EQ(nodes[1]->logctl({"append", "app", "--deadline", "20s"}, "after\n").exit_code, 0);

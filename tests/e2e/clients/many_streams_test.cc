@@ -9,13 +9,13 @@
 #include <deque>
 #include <memory>
 #include <string>
-#include <utility>
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
+#include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
@@ -34,9 +34,8 @@ class ManyStreams : public testing::Test {
  protected:
   void SetUp() override {
     ASSERT_TRUE(node_.start()) << node_.errors();
-    auto client = Client::connect({.endpoints = {node_.endpoint()}});
-    ASSERT_TRUE(client) << client.error().describe();
-    client_ = std::move(*client);
+    client_ = connect(node_);
+    ASSERT_NE(client_, nullptr);
     make_streams();
   }
 

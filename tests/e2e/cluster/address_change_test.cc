@@ -18,6 +18,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "raft/base/check.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -56,11 +57,10 @@ class Addresses : public testing::Test {
   // Waits until all nodes that remain in `nodes_` reach each other, and each is a leader or
   // follower.
   [[nodiscard]] bool is_complete() const {
-    const auto end = std::chrono::steady_clock::now() + kPatience;
     const auto up = static_cast<std::size_t>(
         std::ranges::count_if(nodes_, [](const auto& node) { return node != nullptr; }));
     const std::string wanted = "\"failure_tolerance\":" + std::to_string(up - 2) + ",";
-    while (std::chrono::steady_clock::now() < end) {
+    return eventually([&] {
       std::size_t complete = 0;
       for (const auto& node : nodes_) {
         if (node == nullptr) continue;
@@ -69,9 +69,8 @@ class Addresses : public testing::Test {
         const bool serves = status.exit_code == 0 || up < kNodes;
         if (serves && status.out.contains(wanted)) ++complete;
       }
-      if (complete == up) return true;
-    }
-    return false;
+      return complete == up;
+    });
   }
   // Waits until the node's log contains `text` after its first `after` bytes.
   [[nodiscard]] bool logs(std::size_t i, const std::string& text, std::size_t after = 0) {

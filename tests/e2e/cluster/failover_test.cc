@@ -16,7 +16,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <variant>
 #include <vector>
 
 #include "jepsen/live/logd_process.h"
@@ -25,6 +24,7 @@
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/eventually.h"
 #include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
@@ -50,6 +50,7 @@ class Cluster {
  public:
   // Starts one node that creates a cluster, and two that join it.
   [[nodiscard]] bool start() { return start_first() && start_others(); }
+  [[nodiscard]] bool start_redundant() { return start() && wait_until_redundant(); }
   [[nodiscard]] bool start_first() { return nodes_[0]->start(); }
   [[nodiscard]] bool start_others() {
     for (std::size_t i = 1; i < nodes_.size(); ++i) {
@@ -71,15 +72,11 @@ class Cluster {
 
   // Waits until `logctl cluster status` reports that one node may be lost, and no node lags far.
   [[nodiscard]] bool wait_until_redundant() {
-    const auto end = steady_clock::now() + kPatience;
-    while (steady_clock::now() < end) {
-      for (const auto& node : nodes_) {
-        const RunResult status = node->logctl({"cluster", "status", "-o", "json"});
-        if (status.out.contains("\"failure_tolerance\":1,") && most_behind(status.out) < 1000)
-          return true;
-      }
-    }
-    return false;
+    const auto is_redundant = [](const std::unique_ptr<Node>& node) {
+      const RunResult status = node->logctl({"cluster", "status", "-o", "json"});
+      return status.out.contains("\"failure_tolerance\":1,") && most_behind(status.out) < 1000;
+    };
+    return eventually([&] { return std::ranges::any_of(nodes_, is_redundant); });
   }
 
   // Returns the node that leads the most groups.
@@ -105,17 +102,9 @@ void audit(const Node& node, const std::string& stream, const AppendHistory& app
   SCOPED_TRACE(node.endpoint());
   auto client = Client::connect({.endpoints = {node.endpoint()}, .name = "audit"});
   ASSERT_TRUE(client) << client.error().describe();
-  const auto tail =
-      (*client)->tail({.streams = {stream}, .start = {.kind = TailStart::Kind::kEarliest}});
-  ASSERT_TRUE(tail) << tail.error().describe();
   Audit audit(append_history);
-  while (true) {
-    const auto item = (*tail)->next(kPatience);
-    ASSERT_TRUE(item) << item.error().describe();
-    if (std::holds_alternative<Tail::End>(*item)) break;
-    ASSERT_TRUE(std::holds_alternative<ReadRecord>(*item));
-    audit.observe(std::get<ReadRecord>(*item));
-  }
+  const auto read = audit.read_to_end(**client, stream);
+  ASSERT_TRUE(read) << read.error().describe();
   audit.finish();
   EXPECT_EQ(audit.counts().lost + audit.counts().duplicated + audit.counts().reordered +
                 audit.counts().wrong,
@@ -196,8 +185,7 @@ TEST(Failover, OneNodeGrowsToThreeUnderLoad) {
 
 TEST(Failover, AddedGroupsAreHealthyImmediately) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   const RunResult added = cluster.node(0).logctl({"groups", "add", "8"});
   EXPECT_EQ(added.exit_code, 0) << added.err;
   const RunResult status = cluster.node(0).logctl({"cluster", "status"});
@@ -269,8 +257,7 @@ TEST(Failover, RollingRestartLosesNothing) {
 // entries.
 TEST(Failover, NewClusterSurvivesKillOfAllNodes) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"append", "app", "--create"}, "one\n").exit_code, 0);
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).kill();
   // Each node waits for the others, so they start concurrently.
@@ -348,8 +335,7 @@ TEST(Failover, SighupChangesTheSnapshotRate) {
 
 TEST(Failover, WipedFounderExitsInsteadOfFormingNewCluster) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   // The founder created the cluster, so it starts without --join.
   Node& founder = cluster.node(0);
   founder.kill();
@@ -364,8 +350,7 @@ TEST(Failover, WipedFounderExitsInsteadOfFormingNewCluster) {
 // The entries that added the other members are lost with the logs.
 TEST(Failover, FounderRepairsLogsLostBeforeFirstSnapshot) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"append", "app", "--create"}, "a\nb\nc\n").exit_code, 0);
   cluster.node(0).kill();
   std::size_t lost = 0;
@@ -387,8 +372,7 @@ TEST(Failover, FounderRepairsLogsLostBeforeFirstSnapshot) {
 // founder's flags.
 TEST(Failover, NodeRepairsMetadataLostBeforeFirstSnapshot) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"append", "app", "--create"}, "a\nb\n").exit_code, 0);
   for (const std::size_t one : {1U, 0U}) {
     Node& node = cluster.node(one);
@@ -423,8 +407,7 @@ TEST(Failover, ManagesStreamsInFiveNodeCluster) {
   // The founder starts with all groups.
   const std::size_t all = groups();
   ASSERT_GT(all, 1U);
-  const auto end = steady_clock::now() + kPatience;
-  while (groups() + 2 > all) ASSERT_LT(steady_clock::now(), end) << founder.errors();
+  ASSERT_TRUE(eventually([&] { return groups() + 2 <= all; })) << founder.errors();
   // Counters do not decrease when a group moves to another node.
   const std::string stat = founder.logctl({"stat", "-o", "json"}).out;
   EXPECT_TRUE(stat.contains("\"appended_records\":800,")) << stat;
@@ -442,8 +425,7 @@ TEST(Failover, ManagesStreamsInFiveNodeCluster) {
 
 TEST(Failover, VerifyComparesReplicasOfAllNodes) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   ASSERT_EQ(cluster.node(0).logctl({"streams", "create", "busy", "--shards", "4"}).exit_code, 0);
   AppendHistory append_history(kWriters);
   Load load({.endpoint = cluster.node(0).endpoint(), .stream = "busy", .writers = kWriters},
@@ -467,8 +449,7 @@ TEST(Failover, VerifyComparesReplicasOfAllNodes) {
 
 TEST(Failover, RejectsStaleCopyOfDataDirectory) {
   Cluster cluster;
-  ASSERT_TRUE(cluster.start()) << cluster.errors();
-  ASSERT_TRUE(cluster.wait_until_redundant()) << cluster.errors();
+  ASSERT_TRUE(cluster.start_redundant()) << cluster.errors();
   Node& node = cluster.node(1);
   ASSERT_TRUE(node.terminate());
   const TemporaryDirectory backup;

@@ -23,6 +23,8 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "tests/e2e/support/connect.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -30,12 +32,6 @@ namespace {
 constexpr std::size_t kNodes = 5;
 // Enough that every group has some shards.
 constexpr std::uint32_t kShards = 32;
-
-std::unique_ptr<Client> connect(ClientOptions options) {
-  auto client = Client::connect(std::move(options));
-  EXPECT_TRUE(client) << client.error().describe();
-  return client ? *std::move(client) : nullptr;
-}
 
 // Summarizes what a tail returned until its end.
 struct Found {
@@ -66,7 +62,7 @@ class ManyNodes : public testing::Test {
  protected:
   static void SetUpTestSuite() {
     ASSERT_NO_FATAL_FAILURE(add_nodes(3));
-    const auto client = connect({.endpoints = {node(0).endpoint()}});
+    const auto client = connect(node(0));
     ASSERT_TRUE(client && client->create_stream("app", {.shards = kShards}));
   }
   static void TearDownTestSuite() { nodes().clear(); }
@@ -85,14 +81,13 @@ class ManyNodes : public testing::Test {
   // Grows to five nodes, and waits until each of them lacks some of the groups.
   static void grow() {
     ASSERT_NO_FATAL_FAILURE(add_nodes(kNodes));
-    const auto until = std::chrono::steady_clock::now() + kPatience;
-    while (!spread()) ASSERT_LT(std::chrono::steady_clock::now(), until) << node(0).errors();
+    ASSERT_TRUE(eventually(spread)) << node(0).errors();
   }
   static bool spread() {
     std::set<GroupId> all;
     std::size_t most = 0;
     for (std::size_t i = 0; i < size(); ++i) {
-      const auto client = connect({.endpoints = {node(i).endpoint()}, .only_endpoints = true});
+      const auto client = connect(node(i), {.only_endpoints = true});
       const auto stat = client->stat();
       if (!stat) return false;
       for (const NodeGroupStat& group : stat->groups) all.insert(group.group);
@@ -225,7 +220,7 @@ TEST_F(ManyNodes, EveryRequestWorksThroughAnyNode) {
   for (std::size_t i = 0; i < size(); ++i) {
     for (const bool later : {false, true}) {
       SCOPED_TRACE(fmt::format("node {}, connect_later {}", i + 1, later));
-      const auto client = connect({.endpoints = {node(i).endpoint()}, .connect_later = later});
+      const auto client = connect(node(i), {.connect_later = later});
       ASSERT_NO_FATAL_FAILURE(use_everything(*client, records));
       ASSERT_NO_FATAL_FAILURE(manage_streams(*client, fmt::format("made-{}-{}", i, later)));
     }
@@ -236,16 +231,15 @@ TEST_F(ManyNodes, EveryRequestWorksThroughAnyNode) {
 // to it, because it is assigned the group.
 TEST_F(ManyNodes, UnresponsiveNodeDoesNotStallClients) {
   ASSERT_NO_FATAL_FAILURE(grow());
-  const auto admin = connect({.endpoints = {node(0).endpoint()}});
+  const auto admin = connect(node(0));
   ASSERT_TRUE(admin->create_stream("frozen", {.shards = kShards}));
   Process& frozen = node(size() - 1).process();
   frozen.send_signal(SIGSTOP);
   for (std::size_t i = 0; i + 1 < size(); ++i) {
     SCOPED_TRACE(i);
     // logctl uses the same timeouts.
-    const auto client = connect({.endpoints = {node(i).endpoint()},
-                                 .connect_timeout = std::chrono::seconds(10),
-                                 .request_timeout = std::chrono::seconds(10)});
+    const auto client = connect(node(i), {.connect_timeout = std::chrono::seconds(10),
+                                          .request_timeout = std::chrono::seconds(10)});
     const auto described = client->describe_stream("frozen");
     ASSERT_TRUE(described) << described.error().describe();
     for (const StreamDescription::Shard& shard : described->shards) {

@@ -8,15 +8,14 @@
 #include <chrono>
 #include <cstddef>
 #include <filesystem>
-#include <memory>
 #include <string>
-#include <utility>
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
+#include "tests/e2e/support/connect.h"
 
 namespace lignum::cluster {
 namespace {
@@ -29,16 +28,6 @@ using testing::Not;
 constexpr int kLocalError = 7;
 constexpr int kUnhealthy = 10;
 constexpr int kRecords = 300;
-
-std::unique_ptr<Client> connect(const Node& node, ClientOptions options = {}) {
-  options.endpoints = {node.endpoint()};
-  auto client = Client::connect(std::move(options));
-  if (!client) {
-    ADD_FAILURE() << client.error().describe();
-    return nullptr;
-  }
-  return std::move(*client);
-}
 
 // Returns a value that starts with `number` and is large enough for the records to fill a segment.
 std::string value_of(int number) { return fmt::format("{:05}/{}", number, std::string(2000, 'x')); }

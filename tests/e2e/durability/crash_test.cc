@@ -13,13 +13,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
-#include <memory>
 #include <optional>
 #include <random>
 #include <span>
 #include <string>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "jepsen/live/logd_process.h"
@@ -27,6 +24,7 @@
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/load_generator.h"
 
 namespace lignum::cluster {
@@ -44,38 +42,12 @@ std::uint64_t seed() {
   return chosen;
 }
 
-std::unique_ptr<Client> connect(const Node& node) {
-  auto client = Client::connect({.endpoints = {node.endpoint()}, .name = "audit"});
-  if (!client) {
-    ADD_FAILURE() << client.error().describe();
-    return nullptr;
-  }
-  return std::move(*client);
-}
-
-// Passes every record from `cursor` (or the beginning, if empty) to the current end to `audit`, and
-// advances the cursor.
-void audit_to_the_end(const Node& node, const std::string& stream, std::string& cursor,
-                      Audit& audit) {
-  const auto client = connect(node);
+// Passes the records that `audit` has not yet seen to it, up to the current end.
+void audit_to_the_end(const Node& node, const std::string& stream, Audit& audit) {
+  const auto client = connect(node, {.name = "audit"});
   ASSERT_NE(client, nullptr);
-  TailStart start{.kind = TailStart::Kind::kEarliest};
-  if (!cursor.empty()) {
-    start = {.kind = TailStart::Kind::kCursor, .cursor = cursor};
-  }
-  const auto tail = client->tail({.streams = {stream}, .start = start});
-  ASSERT_TRUE(tail) << tail.error().describe();
-  while (true) {
-    const auto item = (*tail)->next(kPatience);
-    ASSERT_TRUE(item) << item.error().describe();
-    ASSERT_FALSE(std::holds_alternative<Gap>(*item));
-    ASSERT_FALSE(std::holds_alternative<Tail::Idle>(*item)) << "the reader is stuck";
-    if (std::holds_alternative<Tail::End>(*item)) {
-      break;
-    }
-    audit.observe(std::get<ReadRecord>(*item));
-  }
-  cursor = (*tail)->cursor();
+  const auto read = audit.read_to_end(*client, stream);
+  ASSERT_TRUE(read) << read.error().describe();
 }
 
 class CrashStress {
@@ -96,7 +68,7 @@ class CrashStress {
       SCOPED_TRACE(fmt::format("cycle {}", cycle));
       ASSERT_NO_FATAL_FAILURE(crash_and_restart());
       if (cycle % kCyclesPerAudit == kCyclesPerAudit - 1) {
-        ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, cursor_, running_));
+        ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, running_));
       }
     }
     load.stop();
@@ -125,11 +97,10 @@ class CrashStress {
   }
 
   void judge(int cycles) {
-    std::string from_the_beginning;
     Audit audit(append_history_);
-    ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, from_the_beginning, audit));
+    ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, audit));
     audit.finish();
-    ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, cursor_, running_));
+    ASSERT_NO_FATAL_FAILURE(audit_to_the_end(node_, kStream, running_));
     running_.finish();
 
     const auto totals = append_history_.totals();
@@ -157,7 +128,6 @@ class CrashStress {
   Node node_;
   AppendHistory append_history_{kWriters};
   Audit running_{append_history_};
-  std::string cursor_;
   std::vector<milliseconds> start_times_;
   int killed_recoveries_ = 0;
 };

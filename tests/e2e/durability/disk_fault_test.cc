@@ -23,8 +23,6 @@
 #include <string>
 #include <string_view>
 #include <thread>
-#include <utility>
-#include <variant>
 #include <vector>
 
 #include "jepsen/live/logd_process.h"
@@ -33,6 +31,7 @@
 #include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/connect.h"
 
 namespace lignum::cluster {
 namespace {
@@ -93,14 +92,8 @@ class GreedyProgram {
   std::jthread thread_;
 };
 
-std::unique_ptr<Client> connect(const Node& node) {
-  auto client =
-      Client::connect({.endpoints = {node.endpoint()}, .append_deadline = std::chrono::seconds(2)});
-  if (!client) {
-    ADD_FAILURE() << client.error().describe();
-    return nullptr;
-  }
-  return std::move(*client);
+std::unique_ptr<Client> impatient_client(const Node& node) {
+  return connect(node, {.append_deadline = std::chrono::seconds(2)});
 }
 
 // Appends 64 KiB records until one is refused. Returns the number appended, and stores the error in
@@ -124,7 +117,7 @@ TEST(Disk, FullDiskRefusesAppendsServesReadsAndRecovers) {
   }
   Node node({.data = disk.path() / "data"});
   ASSERT_TRUE(node.start()) << node.errors();
-  const auto client = connect(node);
+  const auto client = impatient_client(node);
   ASSERT_NE(client, nullptr);
   ASSERT_TRUE(client->create_stream("app", {.shards = 1}));
   ASSERT_TRUE(client->append_wait("app", {.value = to_bytes("before")}));
@@ -144,9 +137,9 @@ TEST(Disk, FullDiskRefusesAppendsServesReadsAndRecovers) {
 
   // Once space is available, the next append succeeds without a restart.
   std::filesystem::remove(disk.path() / "filler");
-  auto patient = Client::connect({.endpoints = {node.endpoint()}, .append_deadline = kPatience});
-  ASSERT_TRUE(patient) << patient.error().describe();
-  const auto after = (*patient)->append_wait("app", {.value = to_bytes("after")});
+  const auto patient = connect(node, {.append_deadline = kPatience});
+  ASSERT_NE(patient, nullptr);
+  const auto after = patient->append_wait("app", {.value = to_bytes("after")});
   EXPECT_TRUE(after) << after.error().describe();
   fmt::print("full disk: {} records of 64 KiB appended, then: {}; recovered without a restart\n",
              accepted, refused->describe());
@@ -180,7 +173,7 @@ TEST(Disk, RestartsOnFullDiskAndTrimFreesSpaceRepeatedly) {
       node.kill();
       ASSERT_TRUE(node.start()) << node.errors();
       start = node.start_time();
-      const auto client = connect(node);
+      const auto client = impatient_client(node);
       const auto trimmed = client->trim("app", ShardNumber(0), Offset(end - 1));
       ASSERT_TRUE(trimmed) << trimmed.error().describe();
       const auto reading = node.logctl({"read", "-o", "cat", "app"});
@@ -190,9 +183,9 @@ TEST(Disk, RestartsOnFullDiskAndTrimFreesSpaceRepeatedly) {
     // The other program may have taken the space that the trim freed.
     std::filesystem::remove(disk.path() / "other");
     // The node recovers without a restart, while the disk is still as full as it was.
-    auto patient = Client::connect({.endpoints = {node.endpoint()}, .append_deadline = kPatience});
-    ASSERT_TRUE(patient) << patient.error().describe();
-    const auto after = (*patient)->append_wait("app", {.value = to_bytes("after")});
+    const auto patient = connect(node, {.append_deadline = kPatience});
+    ASSERT_NE(patient, nullptr);
+    const auto after = patient->append_wait("app", {.value = to_bytes("after")});
     ASSERT_TRUE(after) << after.error().describe() << node.errors();
     ++end;
     std::filesystem::remove(disk.path() / "filler");
@@ -223,7 +216,7 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
     if (!node.start()) {
       return;  // logd failed during startup.
     }
-    const auto client = connect(node);
+    const auto client = impatient_client(node);
     if (client == nullptr || !client->create_stream("app", {.shards = 1})) {
       return;
     }
@@ -243,21 +236,11 @@ void expect_no_ack_depends_on_a_failed(std::string_view call, int nth, std::uint
   }
   Node node({.data = data.path() / "data"});
   ASSERT_TRUE(node.start()) << node.errors();
-  const auto client = connect(node);
+  const auto client = impatient_client(node);
   ASSERT_NE(client, nullptr);
-  const auto tail =
-      client->tail({.streams = {"app"}, .start = {.kind = TailStart::Kind::kEarliest}});
-  ASSERT_TRUE(tail) << tail.error().describe();
   Audit audit(append_history);
-  while (true) {
-    const auto item = (*tail)->next(kPatience);
-    ASSERT_TRUE(item) << item.error().describe();
-    if (std::holds_alternative<Tail::End>(*item)) {
-      break;
-    }
-    ASSERT_TRUE(std::holds_alternative<ReadRecord>(*item));
-    audit.observe(std::get<ReadRecord>(*item));
-  }
+  const auto read = audit.read_to_end(*client, "app");
+  ASSERT_TRUE(read) << read.error().describe();
   audit.finish();
   EXPECT_EQ(audit.counts(), Audit::Counts{.read = audit.counts().read}) << audit.complaints();
   acked += append_history.totals().acked;

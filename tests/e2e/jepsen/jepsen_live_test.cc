@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "jepsen/live/process.h"
+#include "tests/e2e/support/eventually.h"
 
 namespace lignum::cluster {
 namespace {
@@ -147,8 +148,7 @@ TEST_F(Live, InterruptedRunLeavesNoProcesses) {
     ASSERT_TRUE(ending);
     EXPECT_THAT(signal == SIGINT ? ending->exit_code : ending->signal, AnyOf(Eq(130), Eq(SIGKILL)));
     // The kernel kills the remaining processes shortly afterwards.
-    const auto end = std::chrono::steady_clock::now() + kPatience;
-    while (count_processes(variable) > 0) ASSERT_LT(std::chrono::steady_clock::now(), end);
+    ASSERT_TRUE(eventually([&] { return count_processes(variable) == 0; }));
   }
 }
 

@@ -31,6 +31,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/record_batch.h"
 #include "storage/format/record_batch_builder.h"
+#include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
@@ -45,9 +46,8 @@ class HostileClientTest : public testing::Test {
  protected:
   void SetUp() override {
     ASSERT_TRUE(node_.start()) << node_.errors();
-    auto client = Client::connect({.endpoints = {node_.endpoint()}});
-    ASSERT_TRUE(client) << client.error().describe();
-    client_ = std::move(*client);
+    client_ = connect(node_);
+    ASSERT_NE(client_, nullptr);
     const auto made = client_->create_stream("good", {.shards = 1});
     ASSERT_TRUE(made) << made.error().describe();
     stream_ = made->id.value();

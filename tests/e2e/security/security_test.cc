@@ -4,14 +4,12 @@
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <ifaddrs.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <filesystem>
 #include <memory>
@@ -20,7 +18,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "jepsen/live/logd_process.h"
@@ -31,14 +28,12 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "tests/e2e/support/append_history.h"
+#include "tests/e2e/support/eventually.h"
 #include "tests/e2e/support/load_generator.h"
 #include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
 namespace {
-
-using std::chrono::steady_clock;
-using testing::HasSubstr;
 
 // Returns a non-loopback address of this machine, or nullopt if there is none.
 std::optional<std::string> outer_address() {
@@ -91,12 +86,10 @@ class SecurityTest : public testing::Test {
   }
   // Waits until `logctl cluster status -o json` contains `text` and says that one node may be lost.
   [[nodiscard]] bool wait_for_status(std::string_view text = {}) const {
-    const auto end = steady_clock::now() + kPatience;
-    while (steady_clock::now() < end) {
+    return eventually([&] {
       const std::string status = with_token({"cluster", "status", "-o", "json"}).out;
-      if (status.contains("\"failure_tolerance\":1,") && status.contains(text)) return true;
-    }
-    return false;
+      return status.contains("\"failure_tolerance\":1,") && status.contains(text);
+    });
   }
   void restart_one_after_the_other(const std::vector<std::string>& flags) {
     for (const auto& node : nodes_) {
@@ -172,16 +165,9 @@ void audit(const Node& node, const std::string& login, const std::string& stream
   SCOPED_TRACE(node.endpoint());
   auto client = Client::connect({.login = login_at(node, login), .name = "audit"});
   ASSERT_TRUE(client) << client.error().describe();
-  const auto tail =
-      (*client)->tail({.streams = {stream}, .start = {.kind = TailStart::Kind::kEarliest}});
-  ASSERT_TRUE(tail) << tail.error().describe();
   Audit audit(append_history);
-  while (true) {
-    const auto item = (*tail)->next(kPatience);
-    ASSERT_TRUE(item) << item.error().describe();
-    if (std::holds_alternative<Tail::End>(*item)) break;
-    audit.observe(std::get<ReadRecord>(*item));
-  }
+  const auto read = audit.read_to_end(**client, stream);
+  ASSERT_TRUE(read) << read.error().describe();
   audit.finish();
   EXPECT_EQ(audit.counts().lost + audit.counts().duplicated + audit.counts().wrong, 0U)
       << audit.complaints();

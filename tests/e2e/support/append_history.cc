@@ -11,8 +11,10 @@
 #include <sstream>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
+#include "jepsen/live/process.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
@@ -213,6 +215,22 @@ void Audit::observe(const ReadRecord& record) {
     complain(counts_.wrong, fmt::format("{} was acked at shard {} offset {}", place,
                                         entry.shard.value(), entry.offset.value()));
   }
+}
+
+Result<void> Audit::read_to_end(Client& client, const std::string& stream) {
+  const auto kind = cursor_.empty() ? TailStart::Kind::kEarliest : TailStart::Kind::kCursor;
+  TRY_ASSIGN(tail, client.tail({.streams = {stream}, .start = {.kind = kind, .cursor = cursor_}}));
+  while (true) {
+    TRY_ASSIGN(item, tail->next(kPatience));
+    if (std::holds_alternative<Tail::End>(item)) break;
+    if (std::holds_alternative<Tail::Idle>(item))
+      return fail(Errc::kTimeout, "the reader is stuck");
+    const auto* const record = std::get_if<ReadRecord>(&item);
+    if (record == nullptr) return fail(Errc::kInternal, "the stream has a gap");
+    observe(*record);
+  }
+  cursor_ = tail->cursor();
+  return {};
 }
 
 void Audit::finish() {

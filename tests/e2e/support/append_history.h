@@ -90,6 +90,9 @@ class Audit {
 
   // Checks the next record of the stream.
   void observe(const ReadRecord& record);
+  // Observes the records of `stream` up to its current end. The first call reads from the
+  // beginning, and each later one resumes. Fails if the tail fails, reports a gap or is stuck.
+  Result<void> read_to_end(Client& client, const std::string& stream);
   // Counts acknowledged records that were never observed as lost. Call after the last record, when
   // no append is pending.
   void finish();
@@ -104,6 +107,8 @@ class Audit {
   const AppendHistory& append_history_;
   Counts counts_;
   std::string complaints_;
+  // Where the last read_to_end() ended.
+  std::string cursor_;
   // The next expected offset of each shard.
   std::map<ShardNumber, Offset> next_offset_;
   // The last observed sequence, by writer and shard.
