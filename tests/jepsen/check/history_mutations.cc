@@ -18,6 +18,17 @@
 #include "tests/jepsen/check/history_builder.h"
 
 namespace lignum::jepsen {
+namespace {
+
+Append* pick_acked(Random& random, HistoryDraft& draft, std::uint32_t count_min) {
+  return pick(random, draft.appends, [&](const Append& append) {
+    return append.outcome == Outcome::kOk && append.count >= count_min &&
+           kept(draft, append.offset.value_or(Offset(0))) &&
+           kept(draft, append.offset.value_or(Offset(0)) + append.count);
+  });
+}
+
+}  // namespace
 
 Offset end_of(const HistoryDraft& draft) {
   const DraftLog& log = draft.logs.at(0);
@@ -30,13 +41,9 @@ std::optional<std::size_t> kept(const HistoryDraft& draft, Offset offset) {
   return offset - log.start;
 }
 
-Append* pick_ok(Random& random, HistoryDraft& draft, std::uint32_t count_min) {
-  return pick(random, draft.appends, [&](const Append& append) {
-    return append.outcome == Outcome::kOk && append.count >= count_min &&
-           kept(draft, append.offset.value_or(Offset(0))) &&
-           kept(draft, append.offset.value_or(Offset(0)) + append.count);
-  });
-}
+Append* pick_ok(Random& random, HistoryDraft& draft) { return pick_acked(random, draft, 1); }
+
+Append* pick_batch(Random& random, HistoryDraft& draft) { return pick_acked(random, draft, 2); }
 
 void expect_noticed(const Mutation& mutation) {
   constexpr int kWanted = 25;

@@ -5,7 +5,6 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -45,8 +44,22 @@ Item* pick(Random& random, std::vector<Item>& items, const Wanted& wanted) {
   return found.empty() ? nullptr : found[random.below(found.size())];
 }
 
-// Picks an acknowledged, untrimmed append of at least `count_min` records.
-[[nodiscard]] Append* pick_ok(Random& random, HistoryDraft& draft, std::uint32_t count_min = 1);
+// Picks an acknowledged, untrimmed append.
+[[nodiscard]] Append* pick_ok(Random& random, HistoryDraft& draft);
+// Like pick_ok(), for an append of at least two records.
+[[nodiscard]] Append* pick_batch(Random& random, HistoryDraft& draft);
+
+// Returns a mutator that calls `change(draft, item)` with the item that `picker` picks. It does not
+// apply to a history without such an item.
+template <class Item, class Change>
+HistoryMutator with(Item* (*picker)(Random&, HistoryDraft&), Change change) {
+  return [picker, change](Random& random, HistoryDraft& draft) {
+    Item* const item = picker(random, draft);
+    if (item == nullptr) return false;
+    change(draft, *item);
+    return true;
+  };
+}
 
 // Applies the mutation to many valid histories, and expects a violation of its rule in each.
 void expect_noticed(const Mutation& mutation);

@@ -29,27 +29,26 @@ void in_every_log(HistoryDraft& draft, const std::function<void(Values&)>& chang
   for (auto& [replica, log] : draft.logs) change(log.values);
 }
 
-Append* pick_outcome(Random& random, HistoryDraft& draft, Outcome outcome) {
+Append* pick_failed(Random& random, HistoryDraft& draft) {
   return pick(random, draft.appends,
-              [&](const Append& append) { return append.outcome == outcome; });
+              [](const Append& append) { return append.outcome == Outcome::kFailed; });
 }
 
 DraftRead* pick_exact(Random& random, HistoryDraft& draft) {
   return pick(random, draft.reads, [](const DraftRead& read) { return read.read.end.has_value(); });
 }
 
-bool mutate_one_record(Random& random, HistoryDraft& draft,
-                       const std::function<void(Values&)>& change) {
-  const Append* const append = pick_ok(random, draft);
-  if (append == nullptr) return false;
-  const std::size_t at = *kept(draft, *append->offset);
-  in_every_log(draft, [&](Values& values) {
-    Values tail(values.begin() + static_cast<std::ptrdiff_t>(at), values.end());
-    values.resize(at, Value::unreadable());
-    change(tail);
-    values.insert(values.end(), tail.begin(), tail.end());
+// Returns a mutator that changes the end of every log, from an acknowledged record on.
+HistoryMutator from_one_record(const std::function<void(Values&)>& change) {
+  return with(pick_ok, [change](HistoryDraft& draft, const Append& append) {
+    const std::size_t at = *kept(draft, *append.offset);
+    in_every_log(draft, [&](Values& values) {
+      Values tail(values.begin() + static_cast<std::ptrdiff_t>(at), values.end());
+      values.resize(at, Value::unreadable());
+      change(tail);
+      values.insert(values.end(), tail.begin(), tail.end());
+    });
   });
-  return true;
 }
 
 // ---------------------------------------------------------------- mutated logs
@@ -57,30 +56,16 @@ bool mutate_one_record(Random& random, HistoryDraft& draft,
 const std::vector<Mutation> kLogMutations = {
     {.name = "an acknowledged record is missing in the middle",
      .rule = Rule::kLost,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           return mutate_one_record(random, draft, [](Values& tail) { tail.erase(tail.begin()); });
-         }},
+     .mutator = from_one_record([](Values& tail) { tail.erase(tail.begin()); })},
     {.name = "the acknowledged end is missing",
      .rule = Rule::kLost,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           return mutate_one_record(random, draft, [](Values& tail) { tail.clear(); });
-         }},
+     .mutator = from_one_record([](Values& tail) { tail.clear(); })},
     {.name = "an acknowledged record is altered everywhere",
      .rule = Rule::kPhantom,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           return mutate_one_record(random, draft,
-                                    [](Values& tail) { tail.front() = Value::unreadable(); });
-         }},
+     .mutator = from_one_record([](Values& tail) { tail.front() = Value::unreadable(); })},
     {.name = "a record is there twice",
      .rule = Rule::kDuplicate,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           return mutate_one_record(random, draft,
-                                    [](Values& tail) { tail.push_back(tail.front()); });
-         }},
+     .mutator = from_one_record([](Values& tail) { tail.push_back(tail.front()); })},
     {.name = "a record that was never appended",
      .rule = Rule::kPhantom,
      .mutator =
@@ -103,27 +88,22 @@ const std::vector<Mutation> kLogMutations = {
          }},
     {.name = "a batch is torn by another record",
      .rule = Rule::kAtomic,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft, 2);
-           if (append == nullptr) return false;
-           const std::size_t at = *kept(draft, *append->offset) + append->count - 1;
-           in_every_log(draft, [&](Values& values) { std::swap(values[at], values[at + 1]); });
-           return true;
-         }},
+     .mutator = with(pick_batch,
+                     [](HistoryDraft& draft, const Append& append) {
+                       const std::size_t at = *kept(draft, *append.offset) + append.count - 1;
+                       in_every_log(draft,
+                                    [&](Values& values) { std::swap(values[at], values[at + 1]); });
+                     })},
     {.name = "a refused append is in the log",
      .rule = Rule::kAborted,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_outcome(random, draft, Outcome::kFailed);
-           if (append == nullptr) return false;
-           in_every_log(draft, [&](Values& values) {
-             for (std::uint32_t i = 0; i < append->count; ++i) {
-               values.push_back(append->value.plus(i));
-             }
-           });
-           return true;
-         }},
+     .mutator = with(pick_failed,
+                     [](HistoryDraft& draft, const Append& append) {
+                       in_every_log(draft, [&](Values& values) {
+                         for (std::uint32_t i = 0; i < append.count; ++i) {
+                           values.push_back(append.value.plus(i));
+                         }
+                       });
+                     })},
     {.name = "one replica holds another record",
      .rule = Rule::kAgreement,
      .mutator =
@@ -190,27 +170,17 @@ const std::vector<Mutation> kLogMutations = {
 const std::vector<Mutation> kAppendMutations = {
     {.name = "an ack names the next offset",
      .rule = Rule::kOffset,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           append->offset = append->offset->next();
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft&, Append& append) { append.offset = append.offset->next(); })},
     {.name = "an ack names an offset beyond the log",
      .rule = Rule::kOffset,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           append->offset = end_of(draft) + 5;
-           return true;
-         }},
+     .mutator = with(
+         pick_ok, [](HistoryDraft& draft, Append& append) { append.offset = end_of(draft) + 5; })},
     {.name = "an ack of what was never stored",
      .rule = Rule::kLost,
      .mutator =
          [](Random& random, HistoryDraft& draft) {
-           Append* const append = pick_outcome(random, draft, Outcome::kFailed);
+           Append* const append = pick_failed(random, draft);
            const Append* const other = pick_ok(random, draft);
            if (append == nullptr || other == nullptr) return false;
            append->outcome = Outcome::kOk;
@@ -219,14 +189,11 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "an unknown outcome was called a refusal",
      .rule = Rule::kAborted,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           append->outcome = Outcome::kFailed;
-           append->offset.reset();
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft&, Append& append) {
+                       append.outcome = Outcome::kFailed;
+                       append.offset.reset();
+                     })},
     {.name = "an append took effect before its call",
      .rule = Rule::kOrder,
      .mutator =
@@ -278,18 +245,15 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "a refusal reported a stale end",
      .rule = Rule::kOrder,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           draft.appends.push_back({.value = Value(60, 0),
-                                    .outcome = Outcome::kMismatch,
-                                    .invoked = kLate,
-                                    .returned = kLate + 1,
-                                    .offset = append->offset,
-                                    .expected = end_of(draft)});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       draft.appends.push_back({.value = Value(60, 0),
+                                                .outcome = Outcome::kMismatch,
+                                                .invoked = kLate,
+                                                .returned = kLate + 1,
+                                                .offset = append.offset,
+                                                .expected = end_of(draft)});
+                     })},
     {.name = "two appends of a producer are swapped",
      .rule = Rule::kSession,
      .mutator =
@@ -322,13 +286,8 @@ const std::vector<Mutation> kAppendMutations = {
          }},
     {.name = "a reply before its call",
      .rule = Rule::kHistory,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           append->returned = append->invoked - 1;
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft&, Append& append) { append.returned = append.invoked - 1; })},
 };
 
 // ---------------------------------------------------------------- mutated reads and tails
@@ -336,17 +295,14 @@ const std::vector<Mutation> kAppendMutations = {
 const std::vector<Mutation> kReadMutations = {
     {.name = "a stale linearizable read",
      .rule = Rule::kOrder,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           draft.reads.push_back({.read = {.from = *append->offset,
-                                           .end = append->offset,
-                                           .invoked = kLate,
-                                           .returned = kLate + 1},
-                                  .values = {}});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       draft.reads.push_back({.read = {.from = *append.offset,
+                                                       .end = append.offset,
+                                                       .invoked = kLate,
+                                                       .returned = kLate + 1},
+                                              .values = {}});
+                     })},
     {.name = "a read from the future",
      .rule = Rule::kOrder,
      .mutator =
@@ -361,14 +317,12 @@ const std::vector<Mutation> kReadMutations = {
     {.name = "a follower served what was not there yet",
      .rule = Rule::kOrder,
      .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           draft.reads.push_back(
-               {.read = {.from = *append->offset, .invoked = -kLate, .returned = 1 - kLate},
-                .values = {append->value}});
-           return true;
-         }},
+         with(pick_ok,
+              [](HistoryDraft& draft, const Append& append) {
+                draft.reads.push_back(
+                    {.read = {.from = *append.offset, .invoked = -kLate, .returned = 1 - kLate},
+                     .values = {append.value}});
+              })},
     {.name = "a read was given an altered record",
      .rule = Rule::kRead,
      .mutator =
@@ -382,14 +336,12 @@ const std::vector<Mutation> kReadMutations = {
     {.name = "a read was given a refused record",
      .rule = Rule::kRead,
      .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_outcome(random, draft, Outcome::kFailed);
-           if (append == nullptr) return false;
-           draft.reads.push_back(
-               {.read = {.from = end_of(draft), .invoked = kLate, .returned = kLate + 1},
-                .values = {append->value}});
-           return true;
-         }},
+         with(pick_failed,
+              [](HistoryDraft& draft, const Append& append) {
+                draft.reads.push_back(
+                    {.read = {.from = end_of(draft), .invoked = kLate, .returned = kLate + 1},
+                     .values = {append.value}});
+              })},
     {.name = "a read was given records beyond its end",
      .rule = Rule::kRead,
      .mutator =
@@ -403,26 +355,18 @@ const std::vector<Mutation> kReadMutations = {
          }},
     {.name = "a read saw an end beyond the log",
      .rule = Rule::kShrunk,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           DraftRead* const read = pick_exact(random, draft);
-           if (read == nullptr) return false;
-           read->read.end = end_of(draft).next();
-           return true;
-         }},
+     .mutator = with(pick_exact, [](HistoryDraft& draft,
+                                    DraftRead& read) { read.read.end = end_of(draft).next(); })},
     {.name = "a read saw half a batch",
      .rule = Rule::kAtomic,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft, 2);
-           if (append == nullptr) return false;
-           draft.reads.push_back({.read = {.from = *append->offset,
-                                           .end = append->offset->next(),
-                                           .invoked = append->invoked,
-                                           .returned = append->returned},
-                                  .values = {append->value}});
-           return true;
-         }},
+     .mutator = with(pick_batch,
+                     [](HistoryDraft& draft, const Append& append) {
+                       draft.reads.push_back({.read = {.from = *append.offset,
+                                                       .end = append.offset->next(),
+                                                       .invoked = append.invoked,
+                                                       .returned = append.returned},
+                                              .values = {append.value}});
+                     })},
     {.name = "a read was served what others were told is trimmed",
      .rule = Rule::kTrim,
      .mutator =
@@ -454,56 +398,40 @@ const std::vector<Mutation> kReadMutations = {
 };
 
 // Picks a delivery that is followed by another delivery of the same tail.
-std::vector<DraftTail>::iterator pick_delivery(Random& random, HistoryDraft& draft) {
-  DraftTail* const tail = pick(random, draft.tails, [&](const DraftTail& one) {
+DraftTail* pick_delivery(Random& random, HistoryDraft& draft) {
+  return pick(random, draft.tails, [&](const DraftTail& one) {
     return !one.values.empty() &&
            std::any_of(std::next(draft.tails.begin(), &one - draft.tails.data() + 1),
                        draft.tails.end(), [&](const DraftTail& later) {
                          return later.tail.client == one.tail.client && !later.values.empty();
                        });
   });
-  return tail == nullptr ? draft.tails.end()
-                         : std::next(draft.tails.begin(), tail - draft.tails.data());
+}
+
+std::vector<DraftTail>::iterator position_of(HistoryDraft& draft, const DraftTail& tail) {
+  return std::next(draft.tails.begin(), &tail - draft.tails.data());
 }
 
 const std::vector<Mutation> kTailMutations = {
     {.name = "a tail skipped records",
      .rule = Rule::kTail,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const auto tail = pick_delivery(random, draft);
-           if (tail == draft.tails.end()) return false;
-           draft.tails.erase(tail);
-           return true;
-         }},
+     .mutator = with(pick_delivery,
+                     [](HistoryDraft& draft, const DraftTail& tail) {
+                       draft.tails.erase(position_of(draft, tail));
+                     })},
     {.name = "a tail repeated records",
      .rule = Rule::kTail,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const auto tail = pick_delivery(random, draft);
-           if (tail == draft.tails.end()) return false;
-           const DraftTail& again = *tail;
-           draft.tails.insert(tail, again);
-           return true;
-         }},
+     .mutator = with(pick_delivery,
+                     [](HistoryDraft& draft, const DraftTail& tail) {
+                       draft.tails.insert(position_of(draft, tail), tail);
+                     })},
     {.name = "a tail delivered an altered record",
      .rule = Rule::kRead,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const auto tail = pick_delivery(random, draft);
-           if (tail == draft.tails.end()) return false;
-           tail->values.front() = Value(77, 5);
-           return true;
-         }},
+     .mutator = with(pick_delivery,
+                     [](HistoryDraft&, DraftTail& tail) { tail.values.front() = Value(77, 5); })},
     {.name = "a tail delivered what was not there yet",
      .rule = Rule::kOrder,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const auto tail = pick_delivery(random, draft);
-           if (tail == draft.tails.end()) return false;
-           tail->tail.at = -kLate;
-           return true;
-         }},
+     .mutator = with(pick_delivery, [](HistoryDraft&, DraftTail& tail) { tail.tail.at = -kLate; })},
     {.name = "a tail that was never started",
      .rule = Rule::kHistory,
      .mutator =

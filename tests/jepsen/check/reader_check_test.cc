@@ -45,73 +45,51 @@ Search* pick_search(Random& random, HistoryDraft& draft) {
 const std::vector<Mutation> kChoiceMutations = {
     {.name = "a tail skipped a matching record",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           add_tail(draft, *append->offset,
-                    {.event = TailEvent::kPass, .to = append->offset->next()});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       add_tail(draft, *append.offset,
+                                {.event = TailEvent::kPass, .to = append.offset->next()});
+                     })},
     {.name = "a tail ended before a record that it wanted",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           add_tail(draft, *append->offset,
-                    {.event = TailEvent::kEnd, .to = append->offset->next()});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       add_tail(draft, *append.offset,
+                                {.event = TailEvent::kEnd, .to = append.offset->next()});
+                     })},
     {.name = "a tail began after a matching record",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           add_tail(draft, Offset(0), {.event = TailEvent::kBegin, .to = append->offset->next()});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       add_tail(draft, Offset(0),
+                                {.event = TailEvent::kBegin, .to = append.offset->next()});
+                     })},
     {.name = "a tail began after a record that was appended later",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           add_tail(draft, Offset(0),
-                    {.event = TailEvent::kBegin,
-                     .to = append->offset->next(),
-                     .wanted = {.called_after = append->invoked - 1}});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       add_tail(draft, Offset(0),
+                                {.event = TailEvent::kBegin,
+                                 .to = append.offset->next(),
+                                 .wanted = {.called_after = append.invoked - 1}});
+                     })},
     {.name = "a tail was given a label that it did not want",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           DraftTail* const tail = pick_choice(random, draft);
-           if (tail == nullptr) return false;
-           tail->tail.wanted.labels = ~tail->tail.wanted.labels;
-           return true;
-         }},
+     .mutator = with(pick_choice,
+                     [](HistoryDraft&, DraftTail& tail) {
+                       tail.tail.wanted.labels = ~tail.tail.wanted.labels;
+                     })},
     {.name = "a tail was given a record after its end time",
      .rule = Rule::kMissed,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           DraftTail* const tail = pick_choice(random, draft);
-           if (tail == nullptr) return false;
-           tail->tail.wanted.until = wall_time(1);
-           return true;
-         }},
+     .mutator = with(pick_choice,
+                     [](HistoryDraft&, DraftTail& one) { one.tail.wanted.until = wall_time(1); })},
     {.name = "a record has two append times",
      .rule = Rule::kTime,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           const Append* const append = pick_ok(random, draft);
-           if (append == nullptr) return false;
-           draft.append_times.push_back(
-               {.who = 40, .from = *append->offset, .time = wall_time(kLate)});
-           return true;
-         }},
+     .mutator = with(pick_ok,
+                     [](HistoryDraft& draft, const Append& append) {
+                       draft.append_times.push_back(
+                           {.who = 40, .from = *append.offset, .time = wall_time(kLate)});
+                     })},
     {.name = "a record is older than the one before it",
      .rule = Rule::kTime,
      .mutator =
@@ -125,31 +103,16 @@ const std::vector<Mutation> kChoiceMutations = {
          }},
     {.name = "a search found too late a record",
      .rule = Rule::kTime,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Search* const search = pick_search(random, draft);
-           if (search == nullptr) return false;
-           search->found = search->found->next();
-           return true;
-         }},
+     .mutator = with(pick_search,
+                     [](HistoryDraft&, Search& search) { search.found = search.found->next(); })},
     {.name = "a search found too early a record",
      .rule = Rule::kTime,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Search* const search = pick_search(random, draft);
-           if (search == nullptr) return false;
-           search->found = Offset(search->found->value() - 1);
-           return true;
-         }},
+     .mutator = with(
+         pick_search,
+         [](HistoryDraft&, Search& search) { search.found = Offset(search.found->value() - 1); })},
     {.name = "a search found nothing where there is something",
      .rule = Rule::kTime,
-     .mutator =
-         [](Random& random, HistoryDraft& draft) {
-           Search* const search = pick_search(random, draft);
-           if (search == nullptr) return false;
-           search->found.reset();
-           return true;
-         }},
+     .mutator = with(pick_search, [](HistoryDraft&, Search& search) { search.found.reset(); })},
 };
 
 class ReaderMutationTest : public testing::TestWithParam<Mutation> {};
