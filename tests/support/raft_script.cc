@@ -129,7 +129,6 @@ const std::map<std::string_view, RaftScript::Command>& RaftScript::commands() {
       {"deliver-msgs", &RaftScript::deliver},
       {"replay", &RaftScript::replay},
       {"inject-append", &RaftScript::inject_append},
-      {"inject-heartbeat", &RaftScript::inject_heartbeat},
       {"stabilize", &RaftScript::stabilize},
       {"run", &RaftScript::run_ticks},
       {"compact", &RaftScript::compact},
@@ -387,41 +386,25 @@ RaftScript::Lines RaftScript::replay(const Block& block) {
   return found ? Lines{} : Lines{"error: no such message was sent"};
 }
 
-void RaftScript::inject(const Block& block, decltype(raft::Message::body) body) {
+// Delivers a forged message with the session of the last message sent on that link.
+RaftScript::Lines RaftScript::inject_append(const Block& block) {
   const Node from = node_named(*block.value("from"));
   const Node to = node_named(*block.value("to"));
   const InFlightMessage* last = world_.last_sent(from, to);
   const auto* append =
       last == nullptr ? nullptr : std::get_if<raft::AppendEntries>(&last->message()->body);
-  const raft::Session session = append == nullptr ? 1 : append->session;
-  if (auto* forged = std::get_if<raft::AppendEntries>(&body)) {
-    forged->session = session;
-  } else {
-    std::get<raft::Heartbeat>(body).session = session;
-  }
+  const LogId previous = log_id(*block.value("previous"));
+  raft::AppendEntries body{.term = Term(number_of(block, "term").value_or(0)),
+                           .session = append == nullptr ? 1 : append->session,
+                           .previous = previous,
+                           .commit = Index(number_of(block, "commit").value_or(0)),
+                           .entries = entries_of(block, previous.index)};
   world_.input(to, [&](raft::Core& core) {
     core.step({.from = replica(*block.value("from")),
                .to = core.self(),
                .recovery = core.recovery(),
                .body = std::move(body)});
   });
-}
-
-RaftScript::Lines RaftScript::inject_append(const Block& block) {
-  const LogId previous = log_id(*block.value("previous"));
-  inject(block, raft::AppendEntries{.term = Term(number_of(block, "term").value_or(0)),
-                                    .session = 0,
-                                    .previous = previous,
-                                    .commit = Index(number_of(block, "commit").value_or(0)),
-                                    .entries = entries_of(block, previous.index)});
-  return {};
-}
-
-RaftScript::Lines RaftScript::inject_heartbeat(const Block& block) {
-  inject(block, raft::Heartbeat{.term = Term(number_of(block, "term").value_or(0)),
-                                .session = 0,
-                                .commit = Index(number_of(block, "commit").value_or(0)),
-                                .read_sequence = 0});
   return {};
 }
 

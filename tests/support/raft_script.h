@@ -11,7 +11,6 @@
 //   process-ready N.. | process-append-thread N.. | process-apply-thread N..
 //   deliver-msgs N.. [drop=(N,..)] [type=KIND] | replay from=N to=N type=KIND [nth=I]
 //   inject-append from=N to=N term=T previous=T/I commit=I [log=(terms)], a forged message
-//   inject-heartbeat from=N to=N term=T commit=I
 //   stabilize [N..] | run ticks=T [N..]     run: all of them tick and stabilize, T times
 //   compact N I | transfer-leadership from=N to=N | report-unreachable N PEER | send-snapshot N TO
 //   snapshot-answers made|by-hand | answer-snapshot from=N to=N [nth=I] [lost=true]
@@ -32,7 +31,6 @@
 
 #include "raft/base/types.h"
 #include "raft/membership.h"
-#include "raft/messages.h"
 #include "raft/options.h"
 #include "tests/conformance/datadriven.h"
 #include "tests/support/raft_cluster.h"
@@ -97,7 +95,6 @@ class RaftScript {
   Lines deliver(const Block& block);
   Lines replay(const Block& block);
   Lines inject_append(const Block& block);
-  Lines inject_heartbeat(const Block& block);
   Lines stabilize(const Block& block);
   Lines run_ticks(const Block& block);
   Lines compact(const Block& block);
@@ -124,8 +121,6 @@ class RaftScript {
   // Returns the nodes given as positional arguments, or all nodes if there are none.
   [[nodiscard]] std::vector<Node> nodes_of(const Block& block) const;
   void ticks(Node node, std::uint64_t times);
-  // Delivers a forged message with the session of the last message sent on that link.
-  void inject(const Block& block, decltype(raft::Message::body) body);
 
   ScriptSettings settings_;
   RaftCluster world_;
