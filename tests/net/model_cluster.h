@@ -80,7 +80,6 @@ class ModelCluster {
   void set_page(int streams) { page_ = streams; }
   // Sets the wall clock of all nodes.
   void set_wall(WallTime wall) { wall_ = wall; }
-  [[nodiscard]] WallTime closed(GroupId group) { return closed_[group]; }
 
   // Returns nothing if the request must wait, such as a read at the watermark. The caller retries
   // it after the next change.

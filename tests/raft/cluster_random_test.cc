@@ -8,13 +8,13 @@
 #include <cstdint>
 #include <cstdlib>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
 #include "tests/raft/model_cluster.h"
+#include "tests/support/stress.h"
 
 namespace lignum::raft {
 namespace {
@@ -52,8 +52,7 @@ Seeds seeds() {
     const std::uint64_t seed = std::stoull(one);
     return {.first = seed, .last = seed};
   }
-  const char* stress = std::getenv("LIGNUM_STRESS");
-  if (stress != nullptr && std::string_view(stress) == "full") return {.first = 1, .last = 50'000};
+  if (full_stress()) return {.first = 1, .last = 50'000};
   return {};
 }
 

@@ -10,10 +10,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <deque>
 #include <optional>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -27,6 +25,7 @@
 #include "raft/log_view.h"
 #include "raft/messages.h"
 #include "raft/output.h"
+#include "tests/support/stress.h"
 
 namespace lignum::raft {
 namespace {
@@ -195,10 +194,7 @@ class CoreLife {
   Core core_;
 };
 
-int core_seeds() {
-  const char* stress = std::getenv("LIGNUM_STRESS");
-  return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 400;
-}
+int core_seeds() { return full_stress() ? 20'000 : 400; }
 
 TEST(CoreRandomTest, KeepsInvariantsUnderRandomEvents) {
   std::uint64_t acknowledged = 0;

@@ -3,22 +3,16 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <iostream>
-#include <string_view>
 
 #include "jepsen/explore/model_checker.h"
 #ifdef LIGNUM_MUTANTS
 #include "jepsen/mutants/mutant.h"
 #endif
+#include "tests/support/stress.h"
 
 namespace lignum::jepsen {
 namespace {
-
-bool full_stress() {
-  const char* stress = std::getenv("LIGNUM_STRESS");
-  return stress != nullptr && std::string_view(stress) == "full";
-}
 
 Exploration run(const Scope& scope) {
   Exploration found = explore(scope, [](const ExplorationProgress&) {});

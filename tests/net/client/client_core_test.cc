@@ -85,6 +85,11 @@ class Wire {
     core.on_lost(connection, generation, Error(Errc::kUnavailable, why), now);
     collect();
   }
+  // Resets the connection of the newest request instead of answering it.
+  void reset() {
+    const Sent request = take();
+    lose(request.connection, request.generation, "reset");
+  }
   Sent take() {
     Sent last = sent.back();
     sent.pop_back();
@@ -107,6 +112,15 @@ class Wire {
     made.retry = retry;
     made.deadline = now + timeout;
     made.shard = shard;
+    submit(std::move(made));
+  }
+  void create_stream() {
+    Call made{.deadline = now + kSecond};
+    made.request.mutable_create_stream();
+    submit(std::move(made));
+  }
+  // Makes a call whose result goes to `results`.
+  void submit(Call made) {
     made.done = [this](CallResult result) { results.push_back(std::move(result)); };
     core.call(std::move(made), now);
     collect();
@@ -267,8 +281,7 @@ TEST(ClientCoreTest, IdempotentCallsSurviveALostConnection) {
   Wire wire({"a:1", "b:2"});
   wire.call(Retry::kIdempotent);
   wire.accept();
-  const auto first = wire.take();
-  wire.lose(first.connection, first.generation, "reset");
+  wire.reset();
   EXPECT_EQ(wire.code(), "open");
   wire.pass(kSecond / 2);
   EXPECT_EQ(wire.opened.back().second.address, "b:2");
@@ -284,31 +297,20 @@ TEST(ClientCoreTest, LostNonRetryableCallHasUnknownOutcome) {
   EXPECT_EQ(wire.code(), "open");  // never sent, so it is retried
   wire.pass(kSecond / 2);
   wire.accept();
-  const auto first = wire.take();
-  wire.lose(first.connection, first.generation, "reset");
+  wire.reset();
   EXPECT_EQ(wire.code(), "unknown-outcome");
-}
-
-Call making_a_stream(Wire& wire) {
-  Call call;
-  call.request.mutable_create_stream();
-  call.deadline = wire.now + kSecond;
-  call.done = [&wire](CallResult result) { wire.results.push_back(std::move(result)); };
-  return call;
 }
 
 // The request is idempotent, but an error must still say whether it may have taken effect.
 TEST(ClientCoreTest, MutationOutcomeIsUnknownOnlyIfItMayHaveRun) {
   Wire silent;
-  silent.core.call(making_a_stream(silent), silent.now);
-  silent.collect();
+  silent.create_stream();
   silent.accept();
   silent.pass(2 * kSecond);
   EXPECT_EQ(silent.code(), "unknown-outcome");
 
   Wire down;
-  down.core.call(making_a_stream(down), down.now);
-  down.collect();
+  down.create_stream();
   for (int i = 0; i < 1000 && down.code() == "open"; ++i) {
     down.refuse();
     down.pass(5 * kMillisecond);
@@ -317,8 +319,7 @@ TEST(ClientCoreTest, MutationOutcomeIsUnknownOnlyIfItMayHaveRun) {
 
   // The node reports an unknown outcome, and refuses all retries.
   Wire unsure;
-  unsure.core.call(making_a_stream(unsure), unsure.now);
-  unsure.collect();
+  unsure.create_stream();
   unsure.accept();
   unsure.reply_with_failure(unsure.take(), Errc::kUnknownOutcome);
   for (int i = 0; i < 1000 && unsure.code() == "open"; ++i) {
@@ -330,14 +331,12 @@ TEST(ClientCoreTest, MutationOutcomeIsUnknownOnlyIfItMayHaveRun) {
 
 TEST(ClientCoreTest, StopDistinguishesUnsentFromSentCalls) {
   Wire wire;
-  wire.core.call(making_a_stream(wire), wire.now);
-  wire.collect();
+  wire.create_stream();
   wire.core.stop(Error(Errc::kCancelled, "closed"));
   wire.collect();
   EXPECT_EQ(wire.code(), "canceled");
   Wire sent;
-  sent.core.call(making_a_stream(sent), sent.now);
-  sent.collect();
+  sent.create_stream();
   sent.accept();
   sent.core.stop(Error(Errc::kCancelled, "closed"));
   sent.collect();
@@ -348,8 +347,7 @@ TEST(ClientCoreTest, RetryNeverReportsEveryAttempt) {
   Wire wire;
   wire.call(Retry::kNever);
   wire.accept();
-  const auto first = wire.take();
-  wire.lose(first.connection, first.generation, "reset");
+  wire.reset();
   ASSERT_EQ(wire.code(), "unavailable");
   EXPECT_TRUE(wire.results.front().maybe_processed);
   wire.call(Retry::kNever);  // the connection is backing off
@@ -514,15 +512,12 @@ TEST(ClientCoreTest, ForgetsMetadataLeaderOnDisconnect) {
     Call call;
     call.request.mutable_init_producer();
     call.deadline = wire.now + 60 * kSecond;
-    call.done = [&](CallResult result) { wire.results.push_back(std::move(result)); };
-    wire.core.call(std::move(call), wire.now);
-    wire.collect();
+    wire.submit(std::move(call));
   };
   init();
   ASSERT_EQ(wire.opened.back().second.address, "b:2");
   wire.accept();
-  const auto first = wire.take();
-  wire.lose(first.connection, first.generation, "reset");
+  wire.reset();
   ASSERT_EQ(wire.sent.size(), 1U);
   EXPECT_TRUE(wire.take().request.has_routing());
   // Also long after the pause.
@@ -540,9 +535,7 @@ TEST(ClientCoreTest, KeepsMetadataLeaderAfterTransientError) {
   call.request.mutable_create_stream();
   call.retry = Retry::kUnlessStarted;
   call.deadline = wire.now + 60 * kSecond;
-  call.done = [&](CallResult result) { wire.results.push_back(std::move(result)); };
-  wire.core.call(std::move(call), wire.now);
-  wire.collect();
+  wire.submit(std::move(call));
   wire.accept();
   const auto first = wire.take();
   wire.reply_with_failure(first, Errc::kUnavailable);

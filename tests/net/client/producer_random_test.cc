@@ -6,11 +6,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <functional>
 #include <map>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -23,6 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/net/client_simulation.h"
+#include "tests/support/stress.h"
 
 namespace lignum::net {
 namespace {
@@ -180,10 +179,7 @@ class History {
   std::map<std::string, Result<AppendAck>> outcomes_;
 };
 
-int seeds() {
-  const char* const stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
-  return stress != nullptr && std::string_view(stress) == "full" ? 20'000 : 300;
-}
+int seeds() { return full_stress() ? 20'000 : 300; }
 
 TEST(ProducerHistoryTest, OutcomesMatchTheLog) {
   std::map<std::string, int> codes;

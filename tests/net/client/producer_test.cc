@@ -98,6 +98,19 @@ class Bench {
     }
   }
 
+  // Appends a record and runs the producer.
+  void submit(const std::string& value, const std::string& key = "") {
+    append(value, key);
+    turn();
+  }
+
+  // Returns the cluster's current description of the stream.
+  wire::StreamInfo resolve() {
+    wire::Request request;
+    request.mutable_resolve()->add_names("app");
+    return cluster.handle(request, {})->response.resolve().streams(0);
+  }
+
   static wire::Request request_of(const SendBatch& send) {
     wire::Request request;
     request.mutable_append()->set_stream(send.shard.stream.value());
@@ -116,6 +129,9 @@ class Bench {
                  .maybe_processed = false,
                  .response = answer->response,
                  .payload = {}});
+  }
+  void serve_all() {
+    while (!sends.empty()) serve();
   }
   void refuse(Errc code, std::uint32_t retry_ms = 0) {
     const SendBatch send = take_send();
@@ -178,8 +194,7 @@ class Bench {
 
 TEST(ProducerTest, SingleAppendIsSentImmediately) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   ASSERT_EQ(bench.sends.size(), 1U);
   bench.serve();
   EXPECT_EQ(bench.code("a"), "ok");
@@ -192,8 +207,7 @@ class AvoidingBench : public Bench {
  public:
   AvoidingBench() {
     producer.avoid_shards([this](ShardKey key) { return dead.contains(key.shard.value()); });
-    append("first");
-    turn();
+    submit("first");
     CallResult grown;
     grown.response.mutable_append()->set_stream_shards(3);
     reply(take_send(), grown);
@@ -201,8 +215,7 @@ class AvoidingBench : public Bench {
 
   // Appends a record, and returns the shard to which it is sent.
   std::uint32_t shard_of(const std::string& value, const std::string& key = "") {
-    append(value, key);
-    turn();
+    submit(value, key);
     return sends.at(sends.size() - 1).shard.shard.value();
   }
 
@@ -253,12 +266,10 @@ CallResult ack_with_shards(std::uint32_t shards, std::int64_t append_time_us) {
 TEST(ProducerTest, KeysMoveToAddedShardsAfterEarlierRecords) {
   Bench bench;
   for (const char* value : {"a", "b"}) {
-    bench.append(value, "key");
-    bench.turn();
+    bench.submit(value, "key");
   }
   bench.reply(bench.take_send(), ack_with_shards(1000, 70));
-  bench.append("c", "key");
-  bench.turn();
+  bench.submit("c", "key");
   ASSERT_EQ(bench.sends.size(), 1U);
   bench.reply(bench.take_send(), ack_with_shards(1000, 80));
   ASSERT_EQ(bench.sends.size(), 1U);
@@ -269,26 +280,21 @@ TEST(ProducerTest, KeysMoveToAddedShardsAfterEarlierRecords) {
 TEST(ProducerTest, RecordsWithoutKeyKeepTheirShardAndDoNotWait) {
   Bench bench;
   for (const char* value : {"a", "b"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
   }
   bench.reply(bench.take_send(), ack_with_shards(1000, 70));
-  bench.append("c");
-  bench.turn();
+  bench.submit("c");
   ASSERT_EQ(bench.sends.size(), 2U);
   EXPECT_EQ(bench.sends.back().shard.shard, ShardNumber(0));
 }
 
 TEST(ProducerTest, BurstIsBatchedWhileRequestsAreInFlight) {
   Bench bench;
-  bench.append("0");
-  bench.turn();
-  bench.append("1");
-  bench.turn();
+  bench.submit("0");
+  bench.submit("1");
   ASSERT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
   for (int i = 2; i < 9; ++i) {
-    bench.append(std::to_string(i));
-    bench.turn();
+    bench.submit(std::to_string(i));
   }
   EXPECT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
   bench.serve();
@@ -299,8 +305,7 @@ TEST(ProducerTest, BurstIsBatchedWhileRequestsAreInFlight) {
 TEST(ProducerTest, AtMostFiveBatchesAreInFlight) {
   Bench bench;
   for (int i = 0; i < 40; ++i) {
-    bench.append(std::string(300, static_cast<char>('a' + i % 26)) + std::to_string(i));
-    bench.turn();
+    bench.submit(std::string(300, static_cast<char>('a' + i % 26)) + std::to_string(i));
   }
   EXPECT_EQ(bench.sends.size(), ProducerShard::kUnacknowledgedMax);
 }
@@ -309,8 +314,7 @@ TEST(ProducerTest, LingerDelaysOpenBatch) {
   auto options = small_options();
   options.settings.linger = 5 * kMillisecond;
   Bench bench(options);
-  bench.append("first");
-  bench.turn();
+  bench.submit("first");
   EXPECT_THAT(bench.sends, IsEmpty());
   EXPECT_LE(bench.producer.next_wakeup(), bench.now + 5 * kMillisecond);
   bench.pass(5 * kMillisecond);
@@ -319,8 +323,7 @@ TEST(ProducerTest, LingerDelaysOpenBatch) {
 
 TEST(ProducerTest, LostReplyIsRetriedWithSameBytes) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   const Payload first = bench.sends.front().batch;
   bench.lose(true);
   EXPECT_EQ(bench.code("a"), "open");
@@ -334,10 +337,8 @@ TEST(ProducerTest, LostReplyIsRetriedWithSameBytes) {
 
 TEST(ProducerTest, RetryBlocksLaterBatches) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
-  bench.append("b");
-  bench.turn();
+  bench.submit("a");
+  bench.submit("b");
   ASSERT_EQ(bench.sends.size(), 2U);
   bench.refuse(Errc::kNotLeader);
   bench.append("c");
@@ -345,17 +346,14 @@ TEST(ProducerTest, RetryBlocksLaterBatches) {
   ASSERT_EQ(bench.sends.size(), 1U);  // b is still in flight
   bench.serve();                      // out of sequence: a was not admitted
   bench.pass(kSecond / 2);
-  while (!bench.sends.empty()) {
-    bench.serve();
-  }
+  bench.serve_all();
   EXPECT_THAT(bench.log(), ElementsAre("a", "b", "c"));
   EXPECT_EQ(bench.identities, 1);
 }
 
 TEST(ProducerTest, SentBatchTimesOutAsUnknownAndBumpsEpoch) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   const SendBatch limbo = bench.sends.front();
   bench.lose(false);
   for (int i = 0; i < 40 && bench.code("a") == "open"; ++i) {
@@ -365,8 +363,7 @@ TEST(ProducerTest, SentBatchTimesOutAsUnknownAndBumpsEpoch) {
     }
   }
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   ASSERT_EQ(bench.sends.size(), 1U);
   bench.serve();
   EXPECT_EQ(bench.code("b"), "ok");
@@ -378,15 +375,13 @@ TEST(ProducerTest, SentBatchTimesOutAsUnknownAndBumpsEpoch) {
 
 TEST(ProducerTest, AbandonedBatchArrivingBeforeNewEpochIsStored) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   const SendBatch limbo = bench.take_send();
   bench.pass(10 * kSecond);
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
   bench.cluster.handle(Bench::request_of(limbo), limbo.batch.bytes());
   for (const char* value : {"b", "c"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
     bench.serve();
     EXPECT_EQ(bench.code(value), "ok");
   }
@@ -398,19 +393,17 @@ TEST(ProducerTest, AbandonedBatchArrivingBeforeNewEpochIsStored) {
 // arrives.
 TEST(ProducerTest, AbandonedFirstBatchIsNotStoredAfterNext) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   const SendBatch limbo = bench.take_send();
   bench.pass(kSecond / 2);
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   while (bench.code("a") == "open") {
     while (!bench.sends.empty()) bench.refuse(Errc::kOverloaded);
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
   for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
-    while (!bench.sends.empty()) bench.serve();
+    bench.serve_all();
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("b"), "ok");
@@ -424,8 +417,7 @@ TEST(ProducerTest, EpochExhaustionSwitchesToNewProducerId) {
   Bench bench;
   bench.first_epoch = std::numeric_limits<std::int16_t>::max() - 1;
   for (const char* value : {"a", "b", "c"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
     ASSERT_EQ(bench.sends.size(), 1U) << value;
     bench.sends.clear();
     bench.pass(10 * kSecond);
@@ -436,12 +428,9 @@ TEST(ProducerTest, EpochExhaustionSwitchesToNewProducerId) {
 
 TEST(ProducerTest, DeadlineOfAnUnsentBatchIsATimeout) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
-  bench.append("b");
-  bench.turn();
-  bench.append("c");
-  bench.turn();
+  bench.submit("a");
+  bench.submit("b");
+  bench.submit("c");
   bench.pass(10 * kSecond);
   EXPECT_EQ(bench.code("c"), "timeout");
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
@@ -457,8 +446,7 @@ TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
     }
   };
   for (const char* const value : {"first", "second"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
   }
   ASSERT_EQ(bench.sends.size(), ProducerShard::kEagerMax);
   refuse_until(MonotonicTime(kSecond));
@@ -469,7 +457,7 @@ TEST(ProducerTest, ARecordDoesNotInheritTheDeadlineOfAnOlderOne) {
   EXPECT_EQ(bench.code("old"), "timeout");
   EXPECT_EQ(bench.code("young"), "open");
   for (int i = 0; i < 10 && bench.code("young") == "open"; ++i) {
-    while (!bench.sends.empty()) bench.serve();
+    bench.serve_all();
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("young"), "ok");
@@ -500,16 +488,14 @@ TEST(ProducerTest, ResolveTimeoutFailsOnlyExpiredRecords) {
 // is resent, however quickly later batches were acknowledged.
 TEST(ProducerTest, UnacknowledgedBatchStaysInDeduplicationWindow) {
   Bench bench;
-  bench.append("0");
-  bench.turn();
+  bench.submit("0");
   const SendBatch hanging = bench.take_send();
   bench.cluster.handle(Bench::request_of(hanging), hanging.batch.bytes());
   std::vector<std::string> values = {"0"};
   for (int i = 1; i < 10; ++i) {
     values.push_back(std::to_string(i));
-    bench.append(values.back());
-    bench.turn();
-    while (!bench.sends.empty()) bench.serve();
+    bench.submit(values.back());
+    bench.serve_all();
   }
   bench.reply(hanging, {.error = Error(Errc::kUnavailable, "connection lost"),
                         .maybe_processed = true,
@@ -517,7 +503,7 @@ TEST(ProducerTest, UnacknowledgedBatchStaysInDeduplicationWindow) {
                         .payload = {}});
   for (int i = 0; i < 10 && !bench.producer.idle(); ++i) {
     bench.pass(100 * kMillisecond);
-    while (!bench.sends.empty()) bench.serve();
+    bench.serve_all();
   }
   for (const std::string& value : values) EXPECT_EQ(bench.code(value), "ok") << value;
   EXPECT_EQ(bench.log(), values);
@@ -525,8 +511,7 @@ TEST(ProducerTest, UnacknowledgedBatchStaysInDeduplicationWindow) {
 
 TEST(ProducerTest, AlwaysRefusedBatchFailsWithTimeout) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   for (int i = 0; i < 100 && bench.code("a") == "open"; ++i) {
     while (!bench.sends.empty()) {
       bench.refuse(Errc::kOverloaded);
@@ -534,8 +519,7 @@ TEST(ProducerTest, AlwaysRefusedBatchFailsWithTimeout) {
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("a"), "timeout");
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   bench.serve();
   EXPECT_THAT(bench.log(), ElementsAre("b"));
   EXPECT_EQ(bench.identities, 1);  // its sequence numbers were never used
@@ -543,8 +527,7 @@ TEST(ProducerTest, AlwaysRefusedBatchFailsWithTimeout) {
 
 TEST(ProducerTest, HonorsRetryDelayFromServer) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.refuse(Errc::kOverloaded, 700);
   bench.pass(699 * kMillisecond);
   EXPECT_TRUE(bench.sends.empty());
@@ -554,8 +537,7 @@ TEST(ProducerTest, HonorsRetryDelayFromServer) {
 
 TEST(ProducerTest, EvictedProducerDoesNotResendAmbiguousBatch) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.lose(true);
   bench.cluster.evict(bench.stream, 0);
   bench.pass(kSecond);
@@ -570,12 +552,10 @@ TEST(ProducerTest, EvictedProducerDoesNotResendAmbiguousBatch) {
 
 TEST(ProducerTest, EvictedProducerResendsRefusedBatch) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.serve();
   bench.cluster.evict(bench.stream, 0);
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   bench.serve();
   // The shard refuses the next epoch too, but accepts a new producer ID.
   for (int i = 0; i < 2; ++i) {
@@ -593,10 +573,8 @@ TEST(ProducerTest, EvictedProducerResendsRefusedBatch) {
 TEST(ProducerTest, ReplacesIdOlderThanEvictedProducer) {
   Bench bench;
   bench.append("first");
-  bench.append("second");
-  bench.turn();
-  bench.append("third");
-  bench.turn();
+  bench.submit("second");
+  bench.submit("third");
   bench.append("fourth");
   ASSERT_EQ(bench.sends.size(), 2U);
   bench.cluster.shard(bench.stream, 0).evicted = ProducerId(1);
@@ -606,9 +584,7 @@ TEST(ProducerTest, ReplacesIdOlderThanEvictedProducer) {
   EXPECT_EQ(bench.code("first"), "open");
   for (int i = 0; i < 20 && bench.code("fourth") == "open"; ++i) {
     bench.pass(100 * kMillisecond);
-    while (!bench.sends.empty()) {
-      bench.serve();
-    }
+    bench.serve_all();
   }
   for (const char* const value : {"first", "second", "third", "fourth"}) {
     EXPECT_EQ(bench.code(value), "ok") << value;
@@ -620,19 +596,15 @@ TEST(ProducerTest, ReplacesIdOlderThanEvictedProducer) {
 // The retry of a first batch must neither start new producer state nor be sent under another ID.
 TEST(ProducerTest, EvictedFirstBatchIsUnknownAndNotDuplicated) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
-  bench.append("b");
-  bench.turn();
+  bench.submit("a");
+  bench.submit("b");
   ASSERT_EQ(bench.sends.size(), 2U);
   bench.lose(true);
   bench.lose(true);
   bench.cluster.evict(bench.stream, 0);
   for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
     bench.pass(100 * kMillisecond);
-    while (!bench.sends.empty()) {
-      bench.serve();
-    }
+    bench.serve_all();
   }
   EXPECT_EQ(bench.code("a"), "unknown-outcome");
   EXPECT_EQ(bench.code("b"), "unknown-outcome");
@@ -642,14 +614,12 @@ TEST(ProducerTest, EvictedFirstBatchIsUnknownAndNotDuplicated) {
 // The routing may be stale, so a few retries are worthwhile.
 TEST(ProducerTest, RejectedConnectionFailsBeforeDeadline) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.reject_client(Errc::kPermissionDenied);
   bench.pass(100 * kMillisecond);
   bench.serve();
   EXPECT_EQ(bench.code("a"), "ok");
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   while (bench.code("b") == "open") {
     while (!bench.sends.empty()) bench.reject_client(Errc::kPermissionDenied);
     bench.pass(100 * kMillisecond);
@@ -659,16 +629,12 @@ TEST(ProducerTest, RejectedConnectionFailsBeforeDeadline) {
 
 TEST(ProducerTest, PermanentErrorFailsOnlyItsBatch) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
-  bench.append("b");
-  bench.turn();
+  bench.submit("a");
+  bench.submit("b");
   bench.refuse(Errc::kTooLarge);
   EXPECT_EQ(bench.code("a"), "too-large");
   for (int i = 0; i < 20 && bench.code("b") == "open"; ++i) {
-    while (!bench.sends.empty()) {
-      bench.serve();
-    }
+    bench.serve_all();
     bench.pass(100 * kMillisecond);
   }
   EXPECT_EQ(bench.code("b"), "ok");
@@ -681,8 +647,7 @@ TEST(ProducerTest, StopAtFailureCancelsLaterAppends) {
   options.settings.stop_at_failure = true;
   Bench bench(options);
   for (const std::string value : {"a", "b", "c", "d"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
   }
   bench.serve();
   bench.refuse(Errc::kInvalidArgument);
@@ -691,10 +656,9 @@ TEST(ProducerTest, StopAtFailureCancelsLaterAppends) {
   EXPECT_EQ(bench.code("b"), "invalid-argument");
   EXPECT_EQ(bench.code("c"), "canceled");
   EXPECT_EQ(bench.code("d"), "canceled");
-  bench.append("e");
-  bench.turn();
+  bench.submit("e");
   EXPECT_EQ(bench.code("e"), "canceled");
-  while (!bench.sends.empty()) bench.serve();
+  bench.serve_all();
   EXPECT_THAT(bench.log(), ElementsAre("a"));
 }
 
@@ -702,8 +666,7 @@ TEST(ProducerTest, StopAtFailureCancelsLaterAppends) {
 // it. A batch that was corrupted in transit is resent.
 TEST(ProducerTest, RetriesCorruptBatchButFailsOnHaltedGroup) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.refuse(Errc::kCorrupt);
   EXPECT_EQ(bench.code("a"), "open");
   bench.pass(kSecond);
@@ -719,8 +682,7 @@ TEST(ProducerTest, RejectedBatchFailsDefinitelyAfterStopRetrying) {
     auto options = small_options();
     options.settings.wait_while_halted = true;
     Bench bench(options);
-    bench.append("a");
-    bench.turn();
+    bench.submit("a");
     EXPECT_FALSE(bench.producer.retrying_rejected_batch());
     bench.refuse(rejection);
     bench.pass(200 * kMillisecond);
@@ -741,10 +703,8 @@ TEST(ProducerTest, RejectedBatchFailsDefinitelyAfterStopRetrying) {
 
 TEST(ProducerTest, DoesNotReuseSequenceOfBatchInFlight) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
-  bench.append("b");
-  bench.turn();
+  bench.submit("a");
+  bench.submit("b");
   bench.refuse(Errc::kTooLarge);
   const SendBatch limbo = bench.take_send();  // b with its first sequence number, in flight
   bench.pass(kSecond);
@@ -757,13 +717,11 @@ TEST(ProducerTest, DoesNotReuseSequenceOfBatchInFlight) {
 
 TEST(ProducerTest, DeletedStreamFailsItsRecords) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.cluster.remove("app");
   bench.serve();
   EXPECT_EQ(bench.code("a"), "not-found");
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   EXPECT_EQ(bench.code("b"), "not-found");
   EXPECT_TRUE(bench.producer.idle());
 }
@@ -771,21 +729,14 @@ TEST(ProducerTest, DeletedStreamFailsItsRecords) {
 // A node's cluster metadata may be stale.
 TEST(ProducerTest, StaleMetadataDoesNotReviveDeletedStream) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.serve();
-  wire::Request request;
-  request.mutable_resolve()->add_names("app");
-  const auto resolve = [&] {
-    return bench.cluster.handle(request, {})->response.resolve().streams(0);
-  };
-  const wire::StreamInfo old = resolve();
+  const wire::StreamInfo old = bench.resolve();
   bench.cluster.remove("app");
   bench.stream = bench.cluster.create("app", 1, 1);
-  bench.producer.on_stream(resolve(), {.moment = bench.now, .wall = 1000});
+  bench.producer.on_stream(bench.resolve(), {.moment = bench.now, .wall = 1000});
   bench.producer.on_stream(old, {.moment = bench.now, .wall = 1000});
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   bench.serve();
   EXPECT_EQ(bench.code("b"), "ok");
   EXPECT_THAT(bench.log(), ElementsAre("b"));
@@ -793,8 +744,7 @@ TEST(ProducerTest, StaleMetadataDoesNotReviveDeletedStream) {
 
 TEST(ProducerTest, ConditionalAppendIsSentAloneAndReportsMismatch) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   std::optional<Result<AppendAck>> first;
   const auto expect = [&](std::uint64_t offset, const std::string& value) {
     ASSERT_TRUE(
@@ -807,8 +757,7 @@ TEST(ProducerTest, ConditionalAppendIsSentAloneAndReportsMismatch) {
             .has_value());
   };
   expect(1, "x");
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   ASSERT_EQ(bench.sends.size(), 1U);
   bench.serve();
   ASSERT_EQ(bench.sends.size(), 1U);
@@ -829,18 +778,14 @@ TEST(ProducerTest, ConditionalAppendKeepsOrderWhileAwaitingId) {
   Bench bench;
   bench.append("a");
   // The stream is resolved, but there is no producer ID yet.
-  wire::Request request;
-  request.mutable_resolve()->add_names("app");
-  bench.producer.on_stream(bench.cluster.handle(request, {})->response.resolve().streams(0),
-                           {.moment = bench.now, .wall = 1000});
+  bench.producer.on_stream(bench.resolve(), {.moment = bench.now, .wall = 1000});
   const auto added = bench.producer.append_expecting(
       "app", ShardNumber(0), Offset(1), {{.value = to_bytes("x")}},
       {.listener = nullptr, .tag = 0, .callback = [](const auto&) {}},
       {.moment = bench.now, .wall = 1000});
   ASSERT_TRUE(added.has_value());
-  bench.append("b");
-  bench.turn();
-  while (!bench.sends.empty()) bench.serve();
+  bench.submit("b");
+  bench.serve_all();
   EXPECT_THAT(bench.log(), ElementsAre("a", "x", "b"));
   EXPECT_TRUE(bench.producer.idle());
 }
@@ -882,11 +827,9 @@ TEST(ProducerTest, OnlyAppendedStreamsCountTowardLimit) {
 
 TEST(ProducerTest, StopCompletesAllAppends) {
   Bench bench;
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   for (const char* const value : {"b", "c"}) {
-    bench.append(value);
-    bench.turn();
+    bench.submit(value);
   }
   bench.producer.stop();
   bench.turn();
@@ -946,11 +889,9 @@ TEST(Producer, LostProducerStateFailsAppendIfConfigured) {
   Producer::Options options = small_options();
   options.settings.stop_at_lost_session = true;
   Bench bench(options);
-  bench.append("a");
-  bench.turn();
+  bench.submit("a");
   bench.serve();
-  bench.append("b");
-  bench.turn();
+  bench.submit("b");
   bench.refuse(Errc::kOutOfSequence);
   bench.turn();
   EXPECT_EQ(bench.outcomes.at("b").error().code(), Errc::kOutOfSequence);

@@ -122,14 +122,12 @@ class TailFixture {
         .seed = 1,
         .narrow_shards_max = TailTest::GetParam() == Width::kNarrow ? SIZE_MAX : 0,
         .offset_cursor_shards_max = 0});
-    stalled_at_ = MonotonicTime::max();
   }
 
   // Reads until the end, an error, or `limit` lines.
   void read(std::size_t limit = SIZE_MAX, Duration time = 300 * kSecond) {
     line_limit_ = limit;
-    finished_ =
-        world.run([&] { return ended || error || lines.size() >= limit; }, world.now() + time);
+    world.run([&] { return ended || error || lines.size() >= limit; }, world.now() + time);
   }
   std::vector<std::string> read_all(TailOptions options) {
     open(std::move(options));
@@ -243,8 +241,6 @@ class TailFixture {
 
   int opened_ = 0;
   std::size_t line_limit_ = SIZE_MAX;
-  bool finished_ = false;
-  MonotonicTime stalled_at_ = MonotonicTime::max();
 };
 
 }  // namespace lignum::net::tail_world

@@ -6,14 +6,12 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <iterator>
 #include <memory>
 #include <optional>
 #include <random>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -30,6 +28,7 @@
 #include "storage/format/level.h"
 #include "tests/net/client/tail_fixture.h"
 #include "tests/net/client_simulation.h"
+#include "tests/support/stress.h"
 
 namespace lignum::net {
 namespace {
@@ -58,6 +57,12 @@ TailOptions from(TailStart::Kind kind) {
   return options;
 }
 
+TailOptions following(TailStart::Kind kind) {
+  TailOptions options = from(kind);
+  options.follow = true;
+  return options;
+}
+
 TailOptions last(std::uint64_t count) {
   TailOptions options = from(TailStart::Kind::kLast);
   options.start.count = count;
@@ -69,10 +74,7 @@ std::vector<T> tail_of(const std::vector<T>& all, std::size_t count) {
   return {all.end() - static_cast<std::ptrdiff_t>(std::min(count, all.size())), all.end()};
 }
 
-int seeds() {
-  const char* const stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe)
-  return stress != nullptr && std::string_view(stress) == "full" ? 3000 : 60;
-}
+int seeds() { return full_stress() ? 3000 : 60; }
 
 SimFaults bad_network(int seed) {
   return {.lose_connection = seed % 2 == 0 ? 30 : 0,
@@ -104,9 +106,7 @@ TEST_P(TailTest, FollowsLiveAppendsInMergeOrder) {
       world.world.at(monotonic_time(1 + static_cast<std::int64_t>((*random)() % 2'000'000)),
                      [&world, i, random] { world.append_random(100 + i, *random); });
     }
-    TailOptions options = from(TailStart::Kind::kEarliest);
-    options.follow = true;
-    world.open(options);
+    world.open(following(TailStart::Kind::kEarliest));
     world.read(SIZE_MAX, 20 * kSecond);
     EXPECT_EQ(world.lines, world.expected());
     EXPECT_FALSE(world.error) << world.error->describe();
@@ -209,9 +209,8 @@ TEST_P(TailTest, ReadingLiveRecordsNeedsNoTurnWhilePollIsInFlight) {
   TailFixture world(3);
   const StreamId single = world.world.cluster.create("single", 1, 3);
   for (const char* value : {"a", "b", "c"}) world.append(single, 0, value);
-  TailOptions options = from(TailStart::Kind::kEarliest);
+  TailOptions options = following(TailStart::Kind::kEarliest);
   options.streams = {"single"};
-  options.follow = true;
   world.open(options);
   world.read(0);
   world.world.run([] { return false; }, world.world.now() + kSecond);
@@ -227,8 +226,7 @@ TEST_P(TailTest, ReadingLiveRecordsNeedsNoTurnWhilePollIsInFlight) {
 TEST_P(TailTest, FollowUntilEndsOnIdleGroupsToo) {
   TailFixture world(3);
   world.append(world.app, 0, "a");
-  TailOptions options = from(TailStart::Kind::kEarliest);
-  options.follow = true;
+  TailOptions options = following(TailStart::Kind::kEarliest);
   options.until = kStart + 5 * kSecond;
   EXPECT_THAT(world.read_all(options), ElementsAre("a"));
 }
@@ -278,9 +276,7 @@ TEST_P(TailTest, EndOffsetsAreConfirmedByLeaders) {
 TEST_P(TailTest, LatestDeliversOnlyNewRecords) {
   TailFixture world(3);
   world.append(world.app, 0, "old");
-  TailOptions options = from(TailStart::Kind::kLatest);
-  options.follow = true;
-  world.open(options);
+  world.open(following(TailStart::Kind::kLatest));
   world.world.at(MonotonicTime(kSecond), [&world] { world.append(world.app, 0, "new"); });
   world.read(1, 5 * kSecond);
   EXPECT_THAT(world.lines, ElementsAre("new"));
@@ -288,9 +284,7 @@ TEST_P(TailTest, LatestDeliversOnlyNewRecords) {
 
 TEST_P(TailTest, RequestsClosedTimeFromIdleGroups) {
   TailFixture world(3);
-  TailOptions options = from(TailStart::Kind::kEarliest);
-  options.follow = true;
-  world.open(options);
+  world.open(following(TailStart::Kind::kEarliest));
   world.world.at(MonotonicTime(kSecond), [&world] { world.append(world.app, 0, "only"); });
   const MonotonicTime start = world.world.now();
   world.read(1, 5 * kSecond);
@@ -405,9 +399,7 @@ TEST_P(TailTest, UnreportedHoleIsProtocolError) {
 
 TEST_P(TailTest, DeletedStreamEndsTheTail) {
   TailFixture world(3);
-  TailOptions options = from(TailStart::Kind::kEarliest);
-  options.follow = true;
-  world.open(options);
+  world.open(following(TailStart::Kind::kEarliest));
   world.world.at(MonotonicTime(kSecond), [&world] {
     world.world.cluster.remove("web");
     world.world.cluster_changed();
@@ -501,9 +493,7 @@ TEST_P(TailTest, FollowingTailNeverTimesOut) {
   TailFixture world(8);
   world.request_timeout = 2 * kSecond;
   world.append(world.app, 0, "one");
-  TailOptions options = from(TailStart::Kind::kEarliest);
-  options.follow = true;
-  world.open(options);
+  world.open(following(TailStart::Kind::kEarliest));
   world.read(1);
   world.world.swallows = reads;
   world.world.run([] { return false; }, world.world.now() + 60 * kSecond);
@@ -642,9 +632,8 @@ std::vector<std::string> add_streams(TailFixture& world, int count) {
 TEST_P(TailTest, IdleShardsOfWideTailCauseNoRequests) {
   if (GetParam() == Width::kNarrow) return;
   TailFixture world(3);
-  TailOptions options = from(TailStart::Kind::kLatest);
+  TailOptions options = following(TailStart::Kind::kLatest);
   options.streams = add_streams(world, 2500);
-  options.follow = true;
   world.open(options);
   world.read(1, 2 * kSecond);
   int requests = 0;
@@ -679,8 +668,7 @@ TEST_P(TailTest, ShardMovesAndWatchResetsLoseNoRecords) {
                        world.append_random(i, random);
                      });
     }
-    TailOptions options = from(TailStart::Kind::kEarliest);
-    options.follow = true;
+    TailOptions options = following(TailStart::Kind::kEarliest);
     options.buffer_bytes_max = seed % 4 == 0 ? 1 : 1 << 20;
     world.open(options);
     world.read(SIZE_MAX, 30 * kSecond);
@@ -880,9 +868,8 @@ TEST_P(TailTest, RunningTailFailsAfterRollback) {
     SCOPED_TRACE(grown);
     TailFixture world(5);
     fill_threes(world, "a", 4);
-    TailOptions options = from(TailStart::Kind::kEarliest);
+    TailOptions options = following(TailStart::Kind::kEarliest);
     options.streams = {"app"};
-    options.follow = true;
     world.open(options);
     world.read(12);
     ASSERT_EQ(world.lines.size(), 12U);

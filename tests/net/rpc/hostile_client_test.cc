@@ -24,23 +24,15 @@
 #include "storage/format/byte_order.h"
 #include "tests/net/raw_client.h"
 #include "tests/net/rpc_fixture.h"
+#include "tests/support/stress.h"
 
 namespace lignum::net {
 namespace {
 
 using Buffer = std::vector<std::byte>;
 
-#if defined(__has_feature)
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-#define LIGNUM_SANITIZED
-#endif
-#endif
-#if defined(LIGNUM_SANITIZED)
 // A sanitizer's own memory use would dominate the measurement.
-constexpr bool kResidentCounts = false;
-#else
-constexpr bool kResidentCounts = true;
-#endif
+constexpr bool kResidentCounts = !kSanitized;
 
 constexpr std::size_t kIdleConnections = 2000;
 constexpr std::size_t kResidentGrowthMax = std::size_t{32} << 20;

@@ -397,7 +397,6 @@ TEST_F(ServerSessionTest, RefusesUnparsableHeader) {
 
 TEST_F(ServerSessionTest, OutOfOrderRepliesArriveIntact) {
   handshake();
-  std::vector<Payload> payloads;
   for (std::uint64_t id = 1; id <= 50; ++id) put(stat(id));
   ASSERT_EQ(taken_.size(), 50U);
   // Sizes on both sides of the threshold between copying and sending in place.

@@ -40,6 +40,26 @@ namespace {
 
 using jepsen::SimDisk;
 
+// Fails reads of the file that include `byte`, or all of them if there is none.
+jepsen::DiskFault bad_sector(const std::string& path, std::optional<std::uint64_t> byte,
+                             jepsen::FaultSpan span = jepsen::FaultSpan::kUntilCleared) {
+  return {.op = jepsen::DiskOp::kRead,
+          .error = Errc::kIo,
+          .span = span,
+          .path_part = path,
+          .byte = byte};
+}
+
+// Returns a copy of the log's disk on which only the header block of the active segment is left.
+std::unique_ptr<SimDisk> with_zeroed_active_segment(const SampleLog& log) {
+  auto disk = log.disk->clone();
+  const std::string path = segments_of(*disk).back();
+  std::vector<std::byte> bytes = disk->contents(path);
+  std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
+  disk->put(path, bytes);
+  return disk;
+}
+
 TEST(LogRepair, RepairsAnyFlippedByte) {
   const SampleLog log;
   IntactSource source(*log.disk);
@@ -104,11 +124,7 @@ TEST(LogRepair, RepairsBadSectorAndOtherCorruption) {
       SCOPED_TRACE(path + " byte " + std::to_string(byte));
       auto corrupted = log.disk->clone();
       corrupted->flip(path == paths.front() ? paths.back() : paths.front(), 20'000, 1);
-      corrupted->fail({.op = jepsen::DiskOp::kRead,
-                       .error = Errc::kIo,
-                       .span = jepsen::FaultSpan::kUntilCleared,
-                       .path_part = path,
-                       .byte = byte});
+      corrupted->fail(bad_sector(path, byte));
       const auto outcome = repair(*corrupted, evidence_of(log), std::ref(source));
       ASSERT_TRUE(outcome) << outcome.error().describe();
       // The file with the bad sector is no longer part of the log.
@@ -123,11 +139,7 @@ TEST(LogRepair, BadSectorInActiveSegmentMakesEndUnknown) {
   const std::string path = segments_of(*log.disk).back();
   const auto corruption_map = [&](jepsen::FaultSpan span) {
     const auto corrupted = log.disk->clone();
-    corrupted->fail({.op = jepsen::DiskOp::kRead,
-                     .error = Errc::kIo,
-                     .span = span,
-                     .path_part = path,
-                     .byte = kFramesStart});
+    corrupted->fail(bad_sector(path, kFramesStart, span));
     return *CorruptionMap::make(*corrupted->root(), log_options(), {});
   };
   const CorruptionMap stays = corruption_map(jepsen::FaultSpan::kUntilCleared);
@@ -147,14 +159,9 @@ TEST(LogRepair, SkipsBadRegionInLargeSteps) {
   ASSERT_TRUE(world.create() && world.open());
   for (int i = 0; i < 400; ++i) ASSERT_TRUE(world.append(9000) && world.flush());
   const std::string path = segments_of(disk).front();
-  jepsen::DiskFault fault{.op = jepsen::DiskOp::kRead,
-                          .error = Errc::kIo,
-                          .span = jepsen::FaultSpan::kUntilCleared,
-                          .path_part = path};
   // With 40 bad blocks, the frames one megabyte after them are still found.
   for (std::uint64_t block = 1; block <= 40; ++block) {
-    fault.byte = block * kBlockBytes;
-    disk.fail(fault);
+    disk.fail(bad_sector(path, block * kBlockBytes));
   }
   const auto corruption_map = CorruptionMap::make(*disk.root(), world.options, {});
   ASSERT_TRUE(corruption_map);
@@ -164,8 +171,7 @@ TEST(LogRepair, SkipsBadRegionInLargeSteps) {
   EXPECT_EQ(frames.back().after.id, world.log().last());
   disk.clear_faults();
   const std::uint64_t before = disk.faults_injected();
-  fault.byte.reset();
-  disk.fail(fault);
+  disk.fail(bad_sector(path, std::nullopt));
   ASSERT_TRUE(CorruptionMap::make(*disk.root(), world.options, {}));
   // The segment has 2048 blocks.
   EXPECT_LT(disk.faults_injected() - before, 50U);
@@ -178,11 +184,7 @@ TEST(LogRepair, BadSectorBeforeLastFlushedEntryKeepsEndKnown) {
   evidence.flushed = log.last.id.index;
   const std::string path = segments_of(*log.disk).back();
   const auto corrupted = log.disk->clone();
-  corrupted->fail({.op = jepsen::DiskOp::kRead,
-                   .error = Errc::kIo,
-                   .span = jepsen::FaultSpan::kUntilCleared,
-                   .path_part = path,
-                   .byte = kFramesStart});
+  corrupted->fail(bad_sector(path, kFramesStart));
   const auto corruption_map = CorruptionMap::make(*corrupted->root(), log_options(), evidence);
   ASSERT_TRUE(corruption_map);
   EXPECT_FALSE(corruption_map->intact());
@@ -214,11 +216,7 @@ TEST(LogRepair, ReplacedActiveSegmentMakesEndUnknown) {
 // A checkpoint proves only part of the loss. Later entries may also have been acknowledged.
 TEST(LogRepair, LossProvenByCheckpointMakesEndUnknown) {
   const SampleLog log;
-  auto corrupted = log.disk->clone();
-  const std::string path = segments_of(*log.disk).back();
-  std::vector<std::byte> bytes = corrupted->contents(path);
-  std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
-  corrupted->put(path, bytes);
+  const auto corrupted = with_zeroed_active_segment(log);
   const auto root = corrupted->root();
   const auto corruption_map = CorruptionMap::make(*root, log_options(), evidence_of(log));
   ASSERT_TRUE(corruption_map);
@@ -231,11 +229,7 @@ TEST(LogRepair, LossProvenByCheckpointMakesEndUnknown) {
 // flushed.
 TEST(LogRepair, MissingFlushedEntriesMakeEndUnknown) {
   const SampleLog log;
-  auto corrupted = log.disk->clone();
-  const std::string path = segments_of(*log.disk).back();
-  std::vector<std::byte> bytes = corrupted->contents(path);
-  std::fill(bytes.begin() + 4096, bytes.end(), std::byte{0});
-  corrupted->put(path, bytes);
+  const auto corrupted = with_zeroed_active_segment(log);
   const auto root = corrupted->root();
   LogEvidence evidence;
   ASSERT_TRUE(CorruptionMap::make(*root, log_options(), evidence)->intact());
