@@ -23,6 +23,7 @@
 #include "server/base/state_machine.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/record_batch.h"
+#include "storage/node/state_store.h"
 
 namespace lignum::server::testing {
 
@@ -89,6 +90,17 @@ inline Pairs pairs_of(const StateMachine& machine) {
     pairs.emplace(key, value);
   });
   return pairs;
+}
+
+// Writes the changes since the last call to `checkpoint`, as a state store would.
+inline void save_changes(StateMachine& machine, Pairs& checkpoint) {
+  for (const storage::StateWrite& write : machine.take_changes()) {
+    if (write.value) {
+      checkpoint[write.key] = *write.value;
+    } else {
+      checkpoint.erase(write.key);
+    }
+  }
 }
 
 // Flips a bit of `bytes` or changes its length.

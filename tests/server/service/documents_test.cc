@@ -62,10 +62,7 @@ class DocumentsTest : public ::testing::Test {
 
   Result<void> apply(Payload command) {
     TRY(state.apply(testing::command_entry(testing::at(++last), std::move(command))));
-    for (const auto& write : state.take_changes()) {
-      checkpoint.erase(write.key);
-      if (write.value) checkpoint[write.key] = *write.value;
-    }
+    testing::save_changes(state, checkpoint);
     const auto* const error = std::get_if<Error>(&state.last_outcome());
     return error == nullptr ? Result<void>() : std::unexpected(*error);
   }

@@ -7,7 +7,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <string>
 #include <utility>
 #include <variant>
@@ -21,7 +20,6 @@
 #include "raft/membership.h"
 #include "server/state/meta/meta_state.h"
 #include "server/state/meta/user_table.h"
-#include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -120,12 +118,9 @@ TEST_F(AuditOutboxTest, BestEffortEventsLeaveRoomForChanges) {
 }
 
 TEST_F(AuditOutboxTest, CheckpointsEqualTheState) {
-  std::map<std::string, std::string> stored;
+  testing::Pairs stored;
   const auto check = [&] {
-    for (const storage::StateWrite& write : state.take_changes()) {
-      write.value ? static_cast<void>(stored[write.key] = *write.value)
-                  : static_cast<void>(stored.erase(write.key));
-    }
+    testing::save_changes(state, stored);
     MetaState restored;
     ASSERT_TRUE(testing::restore_all(restored, stored));
     EXPECT_EQ(testing::pairs_of(restored), testing::pairs_of(state));

@@ -18,7 +18,6 @@
 #include "server/state/shard/consumer_table.h"
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
-#include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -56,13 +55,7 @@ class ConsumerTableTest : public ::testing::Test {
   }
   // Restores from the checkpoint, which must equal the contents of a snapshot file.
   void restart() {
-    for (const storage::StateWrite& write : state.take_changes()) {
-      if (write.value) {
-        checkpoint[write.key] = *write.value;
-      } else {
-        checkpoint.erase(write.key);
-      }
-    }
+    testing::save_changes(state, checkpoint);
     EXPECT_TRUE(checkpoint == testing::pairs_of(state));
     const ConsumerTable::Groups before = state.consumers().groups();
     state.reset();

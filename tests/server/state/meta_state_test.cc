@@ -31,7 +31,6 @@
 #include "server/base/stream_validation.h"
 #include "server/state/meta/placement.h"
 #include "storage/format/feature_level.h"
-#include "storage/node/state_store.h"
 #include "storage/text/encoding.h"
 #include "tests/server/entries.h"
 
@@ -359,13 +358,7 @@ TEST_F(MetaStateTest, IncrementalChangesMatchFullState) {
           encode_create_stream(name, {.shards = 1 + static_cast<std::uint32_t>(random.below(3))}));
     }
     if (!random.chance(1, 7)) continue;
-    for (const storage::StateWrite& write : state.take_changes()) {
-      if (write.value) {
-        kept[write.key] = *write.value;
-      } else {
-        kept.erase(write.key);
-      }
-    }
+    testing::save_changes(state, kept);
     ASSERT_EQ(kept, pairs_of(state));
     if (!random.chance(1, 5)) continue;
     const auto before = state.table();

@@ -20,7 +20,6 @@
 #include "server/state/shard/append_admission.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/record_batch.h"
-#include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -131,13 +130,7 @@ class EvictionHistory {
   }
 
   void checkpoint() {
-    for (const storage::StateWrite& write : state_->take_changes()) {
-      if (write.value) {
-        store_[write.key] = *write.value;
-      } else {
-        store_.erase(write.key);
-      }
-    }
+    testing::save_changes(*state_, store_);
     checkpoint_ = applied_;
   }
 

@@ -25,7 +25,6 @@
 #include "storage/format/checksums.h"
 #include "storage/format/offset_set.h"
 #include "storage/format/record_batch.h"
-#include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -39,6 +38,7 @@ using testing::corruption;
 using testing::Pairs;
 using testing::pairs_of;
 using testing::restore_all;
+using testing::save_changes;
 
 constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(2)};
 
@@ -187,21 +187,12 @@ TEST_F(ShardStateTest, ATrimRaisesTheStartAndNothingElse) {
 TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
   append(1, from_producer(5, 0));
   Pairs kept;
-  const auto persist = [&] {
-    for (const storage::StateWrite& write : state.take_changes()) {
-      if (write.value) {
-        kept[write.key] = *write.value;
-      } else {
-        kept.erase(write.key);
-      }
-    }
-  };
-  persist();
+  save_changes(state, kept);
   EXPECT_EQ(kept.size(), 2U);
   append(1, from_producer(6, 0));
   take(command_entry(at(++last), encode_drop_shard(kShard)));
   EXPECT_EQ(state.find(kShard), nullptr);
-  persist();
+  save_changes(state, kept);
   EXPECT_TRUE(kept.empty());
   take(command_entry(at(++last), encode_drop_shard(kShard)));
   expect_corruption(batch_entry(at(last + 1), {.shard = kShard, .base = Offset(12)}));
@@ -209,20 +200,11 @@ TEST_F(ShardStateTest, ADroppedShardLeavesNothingBehind) {
 
 TEST_F(ShardStateTest, AnEvictedProducerIsDeletedFromTheCheckpointToo) {
   Pairs kept;
-  const auto persist = [&] {
-    for (const storage::StateWrite& write : state.take_changes()) {
-      if (write.value) {
-        kept[write.key] = *write.value;
-      } else {
-        kept.erase(write.key);
-      }
-    }
-  };
   for (std::size_t id = 0; id < ProducerTable::kSessionsMax + 3; ++id) {
     append(1, from_producer(static_cast<std::int64_t>(id), 0));
-    if (id % 1000 == 7) persist();
+    if (id % 1000 == 7) save_changes(state, kept);
   }
-  persist();
+  save_changes(state, kept);
   EXPECT_EQ(kept.size(), ProducerTable::kSessionsMax + 1);
   EXPECT_EQ(kept, pairs_of(state));
   EXPECT_FALSE(kept.contains(encode_producer_state_key(kShard, ProducerId(2))));
@@ -239,13 +221,7 @@ TEST_F(ShardStateTest, HighestEvictedIdIsPersisted) {
     ASSERT_TRUE(few.apply(batch_entry(
         at(2 + i),
         {.shard = kShard, .base = Offset(i), .producer = from_producer(7 + std::int64_t(i), 0)})));
-    for (const storage::StateWrite& write : few.take_changes()) {
-      if (write.value) {
-        checkpoint[write.key] = *write.value;
-      } else {
-        checkpoint.erase(write.key);
-      }
-    }
+    save_changes(few, checkpoint);
   }
   for (const Pairs& pairs : {checkpoint, pairs_of(few)}) {
     ShardState other(2);

@@ -29,7 +29,6 @@
 #include "server/state/shard/producer_table.h"
 #include "server/state/shard/shard_state.h"
 #include "storage/format/record_batch.h"
-#include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
 namespace lignum::server {
@@ -275,13 +274,7 @@ class History {
     }
   }
   void checkpoint() {
-    for (const storage::StateWrite& write : follower_.take_changes()) {
-      if (write.value) {
-        store_[write.key] = *write.value;
-      } else {
-        store_.erase(write.key);
-      }
-    }
+    testing::save_changes(follower_, store_);
     checkpoint_ = followed_;
   }
   void restart_follower() {

@@ -207,16 +207,10 @@ TEST_F(UserTableTest, RestoresFromPairs) {
   apply(encode_remove_key("ben", 1));
   add("eve");
   Pairs checkpoint = pairs_of(MetaState());
-  const auto keep = [&] {
-    for (const storage::StateWrite& write : state.take_changes()) {
-      if (write.value) checkpoint[write.key] = *write.value;
-      if (!write.value) checkpoint.erase(write.key);
-    }
-  };
-  keep();
+  testing::save_changes(state, checkpoint);
   apply(encode_remove_user("eve"));
   apply(encode_note_key_use("ben", 2));
-  keep();
+  testing::save_changes(state, checkpoint);
   EXPECT_EQ(checkpoint, pairs_of(state));
   MetaState other;
   ASSERT_TRUE(restore_all(other, checkpoint));
