@@ -3,7 +3,6 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <atomic>
 #include <chrono>
@@ -31,6 +30,7 @@
 #include "server/settings/options.h"
 #include "server/state/meta/cluster_map.h"
 #include "tests/net/raw_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server {
 namespace {
@@ -40,15 +40,12 @@ using ::testing::HasSubstr;
 class AppTest : public ::testing::Test {
  protected:
   AppTest() {
-    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-app-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
     settings.options.listen = "127.0.0.1:0";
-    settings.options.data = directory + "/data";
+    settings.options.data = directory.path() + "/data";
     settings.options.groups = 2;
     settings.options.reactors = 2;
     settings.options.log_level = "error";
   }
-  ~AppTest() override { std::filesystem::remove_all(directory); }
 
   std::unique_ptr<App> serve() {
     auto app = std::make_unique<App>(settings);
@@ -82,7 +79,7 @@ class AppTest : public ::testing::Test {
     return token;
   }
 
-  std::string directory;
+  TemporaryDirectory directory;
   Settings settings;
 };
 
@@ -199,7 +196,7 @@ TEST_F(AppTest, NewClusterCreatesOwnerOnlyTokenFile) {
 
 TEST_F(AppTest, NewClusterUsesSuppliedToken) {
   const std::string token(64, '3');
-  settings.options.token_file = directory + "/given";
+  settings.options.token_file = directory.path() + "/given";
   std::ofstream(settings.options.token_file) << "no token\n";
   EXPECT_EQ(App(settings).start().error().code(), Errc::kInvalidArgument);
   std::ofstream(settings.options.token_file) << token << "\n";
@@ -281,7 +278,7 @@ TEST_F(AppTest, RefusesASecondProcessAndATakenPort) {
 }
 
 TEST_F(AppTest, WritesThePortFileAndChangesItsLogLevel) {
-  settings.options.port_file = directory + "/port";
+  settings.options.port_file = directory.path() + "/port";
   auto app = serve();
   std::ifstream file(settings.options.port_file);
   std::string port;
@@ -298,7 +295,7 @@ TEST_F(AppTest, WritesThePortFileAndChangesItsLogLevel) {
 
 // A port file left by a killed process would direct scripts to a dead port.
 TEST_F(AppTest, RemovesStalePortFileButKeepsLiveOne) {
-  settings.options.port_file = directory + "/port";
+  settings.options.port_file = directory.path() + "/port";
   std::ofstream(settings.options.port_file) << "1\n";
   // Make startup fail after the data directory is locked.
   std::filesystem::create_directories(settings.options.data);
@@ -321,7 +318,7 @@ TEST(ConnectionsWithin, ReservesFileDescriptorsForStorage) {
 }
 
 TEST_F(AppTest, LeavesThePortFileOfAnotherLogd) {
-  const std::string path = directory + "/port";
+  const std::string path = directory.path() + "/port";
   PortFile first(path);
   PortFile second(path);
   ASSERT_TRUE(first.write(1));

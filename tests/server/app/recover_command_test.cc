@@ -5,7 +5,6 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <cstdint>
 #include <filesystem>
@@ -27,6 +26,7 @@
 #include "server/process/supervisor_interface.h"
 #include "server/settings/command_line.h"
 #include "server/settings/options.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server {
 namespace {
@@ -38,13 +38,7 @@ constexpr std::uint32_t kGroups = 2;
 
 class RecoverCommand : public ::testing::Test {
  protected:
-  RecoverCommand() {
-    std::string pattern =
-        (std::filesystem::temp_directory_path() / "lignum-recover-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
-    data = directory + "/data";
-  }
-  ~RecoverCommand() override { std::filesystem::remove_all(directory); }
+  RecoverCommand() { data = directory.path() + "/data"; }
 
   // Creates the data directory of a node in a three-node cluster.
   void make_node(std::uint32_t self = 1, std::uint32_t groups = kGroups) const {
@@ -72,11 +66,11 @@ class RecoverCommand : public ::testing::Test {
     return done ? std::nullopt : std::optional<Error>(done.error());
   }
   std::string write(const std::string& name, const std::string& text) const {
-    std::ofstream(directory + "/" + name) << text;
-    return directory + "/" + name;
+    std::ofstream(directory.path() + "/" + name) << text;
+    return directory.path() + "/" + name;
   }
 
-  std::string directory;
+  TemporaryDirectory directory;
   std::string data;
   std::string out;
 };
@@ -122,14 +116,14 @@ TEST_F(RecoverCommand, RecoversOnlyTheGroupsWithoutAQuorum) {
   make_node();
   ASSERT_EQ(run({}), std::nullopt);
   const std::string first = write("node1.facts", out);
-  data = directory + "/second";
+  data = directory.path() + "/second";
   make_node(2, kGroups - 1);
   ASSERT_EQ(run({}), std::nullopt);
   const std::string second = write("node2.facts", out);
   EXPECT_THAT(run({.survivors = {first}}).value().message(), HasSubstr("not in the --survivors"));
   ASSERT_EQ(run({.survivors = {first, second}}), std::nullopt);
   EXPECT_THAT(out, HasSubstr("group 2: node 2 has no usable replica"));
-  data = directory + "/data";
+  data = directory.path() + "/data";
   ASSERT_EQ(run({.survivors = {first, second}}), std::nullopt);
   EXPECT_THAT(out, HasSubstr("group 2: node 1's part is done\n"));
   EXPECT_THAT(out, Not(HasSubstr("group 0")));
@@ -151,7 +145,7 @@ TEST_F(RecoverCommand, ReportsInvalidInput) {
   EXPECT_THAT(run({.group = 7}).value().message(), HasSubstr("no such group"));
   EXPECT_THAT(run({.survivors = {facts}, .group = 7}).value().message(),
               HasSubstr("no group found"));
-  EXPECT_THAT(run({.survivors = {directory + "/none"}}).value().message(),
+  EXPECT_THAT(run({.survivors = {directory.path() + "/none"}}).value().message(),
               HasSubstr("recovery report"));
   EXPECT_THAT(run({.survivors = {changed}}).value().message(), HasSubstr("changed:3:"));
   // All groups are planned before any of them is modified.

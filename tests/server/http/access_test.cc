@@ -43,7 +43,7 @@ std::string bearer(std::string_view key) {
 class HttpAccessTest : public HttpServiceTest {
  protected:
   HttpAccessTest() {
-    std::ifstream file(directory + "/data/token");
+    std::ifstream file(directory.path() + "/data/token");
     const std::string token((std::istreambuf_iterator<char>(file)), {});
     auto connected =
         Client::connect({.endpoints = {fmt::format("127.0.0.1:{}", app->port())}, .token = token});

@@ -2,9 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
-#include <filesystem>
 #include <fstream>
 #include <memory>
 #include <string>
@@ -15,6 +13,7 @@
 #include "raft/base/types.h"
 #include "server/process/credentials.h"
 #include "server/settings/options.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server {
 namespace {
@@ -27,16 +26,11 @@ constexpr TimeMs kNow = 1'796'119'200'000;
 
 class CertificateManagerTest : public ::testing::Test {
  protected:
-  CertificateManagerTest() {
-    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-tls-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
-  }
-  ~CertificateManagerTest() override { std::filesystem::remove_all(directory); }
   void write(const std::string& name, const std::string& text) const {
-    std::ofstream(directory + "/" + name) << text;
+    std::ofstream(directory.path() + "/" + name) << text;
   }
 
-  std::string directory;
+  TemporaryDirectory directory;
   const std::shared_ptr<const net::ClusterKeys> keys =
       net::ClusterKeys::derive(std::string(64, 'a')).value();
   net::TlsServer server{keys};
@@ -49,8 +43,8 @@ TEST_F(CertificateManagerTest, ReloadKeepsOldCertificateWhileNewFilesAreInvalid)
   write("chain", old.chain);
   write("key", old.key);
   Options options;
-  options.tls_cert_file = directory + "/chain";
-  options.tls_key_file = directory + "/key";
+  options.tls_cert_file = directory.path() + "/chain";
+  options.tls_key_file = directory.path() + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(nullptr, kNow));
@@ -79,8 +73,8 @@ TEST_F(CertificateManagerTest, WarnsFourteenDaysBeforeExpiryAndThenDaily) {
   write("chain", certificate.chain);
   write("key", certificate.key);
   Options options;
-  options.tls_cert_file = directory + "/chain";
-  options.tls_key_file = directory + "/key";
+  options.tls_cert_file = directory.path() + "/chain";
+  options.tls_key_file = directory.path() + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(nullptr, kEnd - 14 * kDayMs - 1));
@@ -101,8 +95,8 @@ TEST_F(CertificateManagerTest, WarnsOnceIfTheAdvertisedHostIsMissing) {
   write("chain", certificate.chain);
   write("key", certificate.key);
   Options options;
-  options.tls_cert_file = directory + "/chain";
-  options.tls_key_file = directory + "/key";
+  options.tls_cert_file = directory.path() + "/chain";
+  options.tls_key_file = directory.path() + "/key";
   for (const char* address : {"node1.logs.example:7400", "0.0.0.0:7400", "10.0.0.1:7400"}) {
     options.listen = address;
     CertificateManager manager(options, server,
@@ -118,8 +112,8 @@ TEST_F(CertificateManagerTest, EmptyFileDoesNotReplaceThePublicCertificate) {
   write("chain", certificate.chain);
   write("key", certificate.key);
   Options options;
-  options.tls_public_cert_file = directory + "/chain";
-  options.tls_public_key_file = directory + "/key";
+  options.tls_public_cert_file = directory.path() + "/chain";
+  options.tls_public_key_file = directory.path() + "/key";
   CertificateManager manager(options, server,
                              [this](const std::string& text) { reports.push_back(text); });
   ASSERT_TRUE(manager.start(keys.get(), kNow));

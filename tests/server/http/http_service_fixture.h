@@ -3,10 +3,8 @@
 // A fixture that runs a node in the test process and sends it HTTP requests.
 
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <cstdint>
-#include <filesystem>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -14,6 +12,7 @@
 #include "server/app/app.h"
 #include "server/settings/options.h"
 #include "tests/server/http/http_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server::http {
 
@@ -24,27 +23,19 @@ inline constexpr const char* kRecords = "/v1/streams/app/records";
 
 class HttpServiceTest : public ::testing::Test {
  protected:
-  HttpServiceTest() {
-    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-http-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
-    start("error");
-  }
+  HttpServiceTest() { start("error"); }
   void start(const std::string& log_level) {
     app.reset();
     Settings settings;
     settings.options.listen = "127.0.0.1:0";
     settings.options.http = "127.0.0.1:0";
-    settings.options.data = directory + "/data";
+    settings.options.data = directory.path() + "/data";
     settings.options.groups = 2;
     settings.options.reactors = reactors;
     settings.options.log_level = log_level;
     app = std::make_unique<App>(settings);
     const auto started = app->start();
     EXPECT_TRUE(started) << started.error().message();
-  }
-  ~HttpServiceTest() override {
-    app.reset();
-    std::filesystem::remove_all(directory);
   }
 
   [[nodiscard]] HttpReply call(std::string_view method, std::string_view target,
@@ -54,7 +45,7 @@ class HttpServiceTest : public ::testing::Test {
 
   // Applies to the next start().
   std::uint32_t reactors = 2;
-  std::string directory;
+  TemporaryDirectory directory;
   std::unique_ptr<App> app;
 };
 

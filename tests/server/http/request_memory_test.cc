@@ -17,7 +17,6 @@
 #include <cstdint>
 #include <cstdlib>
 #include <ctime>
-#include <filesystem>
 #include <memory>
 #include <new>
 #include <set>
@@ -37,6 +36,7 @@
 #include "storage/io/sleep.h"
 #include "tests/server/http/bodies.h"
 #include "tests/server/http/http_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace {
 
@@ -332,22 +332,16 @@ std::vector<Attack> loki_reads() {
 class RequestMemory : public ::testing::Test {
  protected:
   void SetUp() override {
-    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-http-XXXXXX").string();
-    directory_ = ::mkdtemp(pattern.data());
     Settings settings;
     settings.options.listen = "127.0.0.1:0";
     settings.options.http = "127.0.0.1:0";
-    settings.options.data = directory_ + "/data";
+    settings.options.data = directory_.path() + "/data";
     settings.options.groups = 2;
     settings.options.reactors = 2;
     settings.options.log_level = "error";
     settings.options.memory_max = 160 * kMiB;
     app_ = std::make_unique<App>(settings);
     ASSERT_TRUE(app_->start());
-  }
-  void TearDown() override {
-    app_.reset();
-    std::filesystem::remove_all(directory_);
   }
 
   HttpReply call(const Attack& attack) const {
@@ -411,7 +405,7 @@ class RequestMemory : public ::testing::Test {
   }
 
  private:
-  std::string directory_;
+  TemporaryDirectory directory_;
   std::unique_ptr<App> app_;
 };
 

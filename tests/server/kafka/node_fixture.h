@@ -4,10 +4,8 @@
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <chrono>
-#include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <memory>
@@ -20,6 +18,7 @@
 #include "server/settings/options.h"
 #include "tests/server/kafka/socket_client.h"
 #include "tests/server/kafka/test_client.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server::kafka {
 
@@ -35,14 +34,6 @@ bool eventually(auto done) {
 
 class KafkaNode : public ::testing::Test {
  protected:
-  KafkaNode() {
-    std::string pattern = (std::filesystem::temp_directory_path() / "lignum-kafka-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
-  }
-  ~KafkaNode() override {
-    stop();
-    std::filesystem::remove_all(directory);
-  }
   void SetUp() override {
     ASSERT_NO_FATAL_FAILURE(restart());
     ASSERT_EQ(client->call(creation_of(kTopic, 2)).topics.at(0).error, Code::kNone);
@@ -58,14 +49,14 @@ class KafkaNode : public ::testing::Test {
     Settings settings;
     settings.options.listen = "127.0.0.1:0";
     settings.options.http = "127.0.0.1:0";
-    settings.options.data = directory + "/data";
+    settings.options.data = directory.path() + "/data";
     settings.options.groups = 2;
     settings.options.reactors = 2;
     settings.options.log_level = "error";
     app = std::make_unique<App>(settings);
     const auto started = app->start();
     ASSERT_TRUE(started) << started.error().message();
-    std::ifstream file(directory + "/data/token");
+    std::ifstream file(directory.path() + "/data/token");
     const std::string token((std::istreambuf_iterator<char>(file)), {});
     native =
         Client::connect({.endpoints = {fmt::format("127.0.0.1:{}", app->port())}, .token = token})
@@ -76,7 +67,7 @@ class KafkaNode : public ::testing::Test {
     return std::make_unique<SocketClient>(app->port());
   }
 
-  std::string directory;
+  TemporaryDirectory directory;
   std::unique_ptr<App> app;
   std::unique_ptr<Client> native;
   std::unique_ptr<SocketClient> client;
