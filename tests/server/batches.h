@@ -37,4 +37,11 @@ inline std::vector<std::byte> make_batch(std::uint32_t records,
   return std::move(*batch);
 }
 
+// One record with a key, as a compacted stream requires.
+inline std::vector<std::byte> make_keyed_batch(Bytes key, Bytes value) {
+  BatchBuilder builder;
+  CHECK(builder.add({.key = key, .value = value, .headers = {}}).has_value());
+  return builder.build(std::nullopt, Codec::kNone).value();
+}
+
 }  // namespace lignum::server::testing

@@ -2,7 +2,6 @@
 
 // Fixture for tests on several simulated nodes that share one data group.
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -21,6 +20,7 @@
 #include "server/service/call.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {
 
@@ -42,6 +42,10 @@ class ClusterTest : public ::testing::Test {
     stream = created->response.create_stream().stream().id();
     ASSERT_TRUE(append(1));
   }
+  bool serve_and_settle() {
+    serve();
+    return settle();
+  }
   bool elect() {
     return cluster.wait([&] {
       return cluster.leader(kMetaGroup).has_value() && cluster.leader(kData).has_value();
@@ -52,16 +56,11 @@ class ClusterTest : public ::testing::Test {
   }
   // Retries like a client until a leader accepts the append.
   bool append(std::uint32_t records, std::uint32_t shard = 0) {
-    for (int i = 0; i < 200; ++i) {
-      const auto leader = cluster.leader(kData);
-      if (leader) {
-        const auto answer =
-            cluster.call(*leader, append_request(stream, shard), make_batch(records, std::nullopt));
-        if (answer && answer->response.has_append()) return true;
-      }
-      cluster.advance(50 * kMillisecond);
-    }
-    return false;
+    return cluster.append(kData, append_request(stream, shard), make_batch(records, std::nullopt));
+  }
+  // Sends an append to node `i`, and does not wait for the reply.
+  Pending send_append(std::size_t i, std::uint32_t records = 1) {
+    return cluster.node(i).send(append_request(stream, 0), make_batch(records, std::nullopt));
   }
   // The bytes of a shard as node `i` has applied them.
   std::vector<std::byte> bytes_of(std::size_t i, std::uint32_t shard = 0) {
@@ -101,10 +100,7 @@ class ClusterTest : public ::testing::Test {
     }
     return leading_replica().change_membership(changes);
   }
-  Replica& leading_replica() {
-    const auto replicas = cluster.node(*cluster.leader(kData)).host().replicas();
-    return **std::ranges::find(replicas, kData, &Replica::group);
-  }
+  Replica& leading_replica() { return *cluster.replica(*cluster.leader(kData), kData); }
   void expect_same_bytes() {
     ASSERT_TRUE(settle());
     std::optional<std::vector<std::byte>> first;

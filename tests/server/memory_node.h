@@ -23,10 +23,11 @@
 #include "tests/server/batches.h"
 #include "tests/server/memory_log.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server::testing {
 
-class NodeTest : public ::testing::Test {
+class NodeTest : public SingleNodeTest {
  protected:
   NodeTest() {
     cell.logs.make = [this](storage::Directory&, const MakeLogRequest& request) -> Result<void> {
@@ -42,19 +43,7 @@ class NodeTest : public ::testing::Test {
       return OpenedLog{.log = std::move(log), .warnings = {}};
     };
   }
-  void start() {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
-  }
-  void restart_after_kill() {
-    node.reset();
-    start();
-  }
-  std::uint64_t create(const std::string& name) {
-    const auto answer = node->call(create_request(name));
-    EXPECT_TRUE(answer && answer->response.has_create_stream());
-    return answer->response.create_stream().stream().id();
-  }
+  std::uint64_t create(const std::string& name) { return create_stream(create_request(name)); }
   std::optional<ServiceReply> append(std::uint64_t stream, std::uint32_t shard,
                                      std::uint32_t records,
                                      std::optional<ProducerInfo> producer = {}) {
@@ -69,8 +58,6 @@ class NodeTest : public ::testing::Test {
   std::map<GroupId, MemoryLog*> logs;
   std::set<GroupId> corrupt;
   std::string corruption = "segment-1 byte 4096: bad checksum";
-  Cell cell;
-  std::unique_ptr<SimNode> node;
 };
 
 }  // namespace lignum::server::testing

@@ -79,13 +79,7 @@ class InternalClients {
         calls_.push_back(std::move(open));
         continue;
       }
-      std::vector<std::byte> bytes;
-      for (const Payload& chunk : answer->payload) {
-        bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
-      }
-      open.call.done({.error = net::failure_of(answer->response),
-                      .response = answer->response,
-                      .payload = Payload(std::move(bytes))});
+      open.call.done(call_result_of(*answer));
       any = true;
     }
     return any;

@@ -18,6 +18,7 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include <gtest/gtest.h>
@@ -28,6 +29,7 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/messages.h"
 #include "raft/output.h"
 #include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
@@ -37,6 +39,13 @@
 #include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {
+
+// The body of a Raft message of type `Body`, or null if `message` is anything else.
+template <class Body>
+const Body* raft_body(const net::PeerMessage& message) {
+  const auto* const sent = std::get_if<raft::Message>(&message.body);
+  return sent == nullptr ? nullptr : std::get_if<Body>(&sent->body);
+}
 
 class SimCluster {
  public:
@@ -87,6 +96,7 @@ class SimCluster {
     nodes_[i].reset();
     return *stopped;
   }
+  bool restart(std::size_t i) { return stop(i) && start(i); }
   // The process dies at once; its disk keeps what was synced.
   void kill(std::size_t i) {
     nodes_[i].reset();
@@ -173,6 +183,22 @@ class SimCluster {
     }
     return found;
   }
+  // Transfers the leadership of `group` to node `i`. Returns false after a minute.
+  bool make_leader(GroupId group, std::size_t i) {
+    return wait([&] {
+      const auto leads = leader(group);
+      if (!leads || leads == i) return leads.has_value();
+      static_cast<void>(replica(*leads, group)->transfer_leadership(cells_[i].self));
+      return false;
+    });
+  }
+  // Null if the node is down or has no replica of `group`.
+  Replica* replica(std::size_t i, GroupId group) {
+    if (!up(i)) return nullptr;
+    const auto replicas = nodes_[i]->host().replicas();
+    const auto found = std::ranges::find(replicas, group, &Replica::group);
+    return found == replicas.end() ? nullptr : *found;
+  }
   ReplicaStatus status_of(std::size_t i, GroupId group) {
     ReplicaStatus status;
     Router& router = nodes_[i]->host().router();
@@ -215,6 +241,27 @@ class SimCluster {
       return true;
     });
     return stream;
+  }
+
+  // Retries like a client until a leader of `group` accepts the append.
+  bool append(GroupId group, const wire::Request& request, const std::vector<std::byte>& batch) {
+    for (int i = 0; i < 200; ++i) {
+      if (const auto leads = leader(group)) {
+        const auto answer = call(*leads, request, batch);
+        if (answer && answer->response.has_append()) return true;
+      }
+      advance(50 * kMillisecond);
+    }
+    return false;
+  }
+  // Waits until no running node has the entry after `index` in the log of `group`.
+  bool wait_until_cleaned(GroupId group, Index index) {
+    return wait([&] {
+      for (std::size_t i = 0; i < size(); ++i) {
+        if (up(i) && status_of(i, group).log_first <= index.next()) return false;
+      }
+      return true;
+    });
   }
 
   [[nodiscard]] std::size_t delivered() const { return delivered_; }

@@ -23,6 +23,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "net/proto/client.pb.h"
 #include "net/tls/cluster_keys.h"
+#include "net/wire/call.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -189,6 +190,13 @@ class SimNode {
     return std::move(*pending);
   }
 
+  // Like call(), but lets up to 400 ms pass: a segment may have to be prepared for an append.
+  std::optional<ServiceReply> call_and_wait(wire::Request request, std::vector<std::byte> payload) {
+    const Pending pending = send(std::move(request), std::move(payload));
+    for (int i = 0; i < 40 && !*pending && !world.dead; ++i) world.advance(10 * kMillisecond);
+    return std::move(*pending);
+  }
+
   std::optional<ServiceReply> call_as(Caller caller, wire::Request request,
                                       std::vector<std::byte> payload = {}) {
     const Pending pending = send_as(std::move(caller), std::move(request), std::move(payload));
@@ -247,6 +255,39 @@ inline wire::Request create_request(const std::string& name) {
   return request;
 }
 
+inline wire::Request create_request(const std::string& name, std::uint32_t shards) {
+  wire::Request request = create_request(name);
+  request.mutable_create_stream()->set_shards(shards);
+  return request;
+}
+
+inline wire::Request describe_request(const std::string& name) {
+  wire::Request request;
+  request.mutable_describe_stream()->set_name(name);
+  return request;
+}
+
+// The caller adds what is to change.
+inline wire::Request change_request(const std::string& name) {
+  wire::Request request;
+  request.mutable_change_stream()->set_name(name);
+  return request;
+}
+
+// Purges the stream, so that the deletion cannot be undone.
+inline wire::Request delete_now_request(const std::string& name) {
+  wire::Request request;
+  request.mutable_delete_stream()->set_name(name);
+  request.mutable_delete_stream()->set_now(true);
+  return request;
+}
+
+inline wire::Request init_producer_request() {
+  wire::Request request;
+  request.mutable_init_producer();
+  return request;
+}
+
 inline wire::Request append_request(std::uint64_t stream, std::uint32_t shard) {
   wire::Request request;
   request.mutable_append()->set_stream(stream);
@@ -263,6 +304,21 @@ inline wire::Request read_request(std::uint64_t stream, std::uint32_t shard, std
   return request;
 }
 
+inline wire::Request offsets_request(std::uint64_t stream, std::uint32_t shard = 0) {
+  wire::Request request;
+  request.mutable_offsets()->set_stream(stream);
+  request.mutable_offsets()->set_shard(shard);
+  return request;
+}
+
+inline wire::Request trim_request(std::uint64_t stream, std::uint32_t shard, std::uint64_t before) {
+  wire::Request request;
+  request.mutable_trim()->set_stream(stream);
+  request.mutable_trim()->set_shard(shard);
+  request.mutable_trim()->set_before_offset(before);
+  return request;
+}
+
 // Erases `count` records from offset `from` on.
 inline wire::Request erase_request(std::uint64_t stream, std::uint64_t from, std::uint64_t count) {
   wire::Request request;
@@ -270,6 +326,22 @@ inline wire::Request erase_request(std::uint64_t stream, std::uint64_t from, std
   request.mutable_erase()->add_offsets(from);
   request.mutable_erase()->add_offsets(count);
   return request;
+}
+
+// The chunks of the reply's payload, concatenated.
+inline std::vector<std::byte> payload_bytes(const ServiceReply& answer) {
+  std::vector<std::byte> bytes;
+  for (const Payload& chunk : answer.payload) {
+    bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
+  }
+  return bytes;
+}
+
+// The reply as a client receives it.
+inline net::CallResult call_result_of(const ServiceReply& answer) {
+  return {.error = net::failure_of(answer.response),
+          .response = answer.response,
+          .payload = Payload(payload_bytes(answer))};
 }
 
 inline Errc code_of(const std::optional<ServiceReply>& answer) {

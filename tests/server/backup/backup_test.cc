@@ -62,9 +62,7 @@ class BackupTest : public ClusterTest {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 2;
     ASSERT_TRUE(cluster.start_all());
     ASSERT_TRUE(elect());
-    auto create = create_request("app");
-    create.mutable_create_stream()->set_shards(kShards);
-    const auto created = cluster.call(*cluster.leader(kMetaGroup), create);
+    const auto created = cluster.call(*cluster.leader(kMetaGroup), create_request("app", kShards));
     ASSERT_TRUE(created && created->response.has_create_stream()) << message_of(created);
     stream = created->response.create_stream().stream().id();
     ASSERT_TRUE(append(1));
@@ -112,19 +110,10 @@ class BackupTest : public ClusterTest {
           cluster.up(i % cluster.size()) ? cluster.call(i % cluster.size(), request) : std::nullopt;
       if (!answer) continue;
       result.error = net::failure_of(answer->response);
-      if (!result.error) {
-        return {.error = {}, .response = answer->response, .payload = join(*answer)};
-      }
+      if (!result.error) return call_result_of(*answer);
       if (!result.error->may_retry()) return result;
     }
     return result;
-  }
-  static Payload join(const ServiceReply& answer) {
-    std::vector<std::byte> all;
-    for (const Payload& chunk : answer.payload) {
-      all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
-    }
-    return Payload(std::move(all));
   }
 
   Result<BackupResult> back_up() {
@@ -149,11 +138,7 @@ class BackupTest : public ClusterTest {
     return expired.value_or(net::Expired());
   }
   void trim(std::uint32_t shard, std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_shard(shard);
-    request.mutable_trim()->set_before_offset(before);
-    ASSERT_TRUE(ask_any(request).response.has_trim());
+    ASSERT_TRUE(ask_any(trim_request(stream, shard, before)).response.has_trim());
   }
   using Disks = std::vector<std::unique_ptr<jepsen::SimDisk>>;
   Disks copy_disks() {
@@ -598,9 +583,7 @@ TEST_F(BackupTest, DoesNotResumeBackupOfAnotherHistory) {
 }
 
 TEST_F(BackupTest, ConcurrentStreamDeletionAdvancesBackupTime) {
-  wire::Request remove;
-  remove.mutable_delete_stream()->set_name("app");
-  remove.mutable_delete_stream()->set_now(true);
+  const wire::Request remove = delete_now_request("app");
   WallTime deleted;
   store.fault = [&](StoreCall call, const std::string& name) {
     if (call != StoreCall::kPut || !name.contains("/open/") || deleted != WallTime())
@@ -624,9 +607,7 @@ TEST_F(BackupTest, CompletesAlthoughEachAttemptLosesAStream) {
     EXPECT_TRUE(append(1));
   };
   create();
-  wire::Request remove;
-  remove.mutable_delete_stream()->set_name("job");
-  remove.mutable_delete_stream()->set_now(true);
+  const wire::Request remove = delete_now_request("job");
   store.fault = [&](StoreCall call, const std::string& name) {
     if (call != StoreCall::kPut || !name.contains("/open/")) return Fault::kNone;
     EXPECT_TRUE(ask_any(remove).response.has_delete_stream());
@@ -965,9 +946,7 @@ TEST(BackupAges, ComputesNextDueTime) {
 
 // When adding a kind of state pair, decide in backup_value() whether backups include it.
 TEST_F(BackupTest, ContainsExpectedKindsOfStatePairs) {
-  wire::Request init;
-  init.mutable_init_producer();
-  ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), init));
+  ASSERT_TRUE(cluster.call(*cluster.leader(kMetaGroup), init_producer_request()));
   const auto outcome = back_up();
   ASSERT_TRUE(outcome);
   net::BackupRepository repository(store, directory_name());

@@ -30,7 +30,6 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -98,19 +97,12 @@ class PublishTest : public ClusterTest {
     for (std::size_t i = 0; i < 90 && result.error && result.error->may_retry(); ++i) {
       if (i > 2) cluster.advance(50 * kMillisecond);
       const auto answer = cluster.up(i % 3) ? cluster.call(i % 3, request) : std::nullopt;
-      if (!answer) continue;
-      std::vector<std::byte> all;
-      for (const Payload& chunk : answer->payload)
-        all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
-      result = {.error = net::failure_of(answer->response),
-                .response = answer->response,
-                .payload = Payload(std::move(all))};
+      if (answer) result = call_result_of(*answer);
     }
     return result;
   }
   void set_local_retention(std::int64_t ms) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name("app");
+    wire::Request request = change_request("app");
     request.mutable_change_stream()->mutable_settings()->set_local_retention_ms(ms);
     ASSERT_FALSE(ask(request).error);
   }
@@ -118,11 +110,7 @@ class PublishTest : public ClusterTest {
     for (int i = 0; i < count; ++i) ASSERT_TRUE(append(1, shard));
   }
   void erase(std::uint64_t first, std::uint64_t count) {
-    wire::Request request;
-    request.mutable_erase()->set_stream(stream);
-    request.mutable_erase()->add_offsets(first);
-    request.mutable_erase()->add_offsets(count);
-    ASSERT_FALSE(ask(request).error);
+    ASSERT_FALSE(ask(erase_request(stream, first, count)).error);
   }
   void append_dense_batch() {
     ASSERT_EQ(code_of(cluster.call(cluster.leader(kData).value(), append_request(stream, 0),
@@ -405,10 +393,7 @@ TEST_F(PublishTest, TierMovesOnlyWithItsObjectsAndTheNodes) {
 
 TEST_F(PublishTest, TierIsMaintainedAfterItsLastStreamWasDeleted) {
   back_up();
-  wire::Request request;
-  request.mutable_delete_stream()->set_name("app");
-  request.mutable_delete_stream()->set_now(true);
-  ASSERT_FALSE(ask(request).error);
+  ASSERT_FALSE(ask(delete_now_request("app")).error);
   cluster.advance(5 * kSecond);
   mount({other, other, other});
   EXPECT_TRUE(back_up(other.get()).backup.published());
@@ -661,11 +646,7 @@ TEST_F(PublishTest, DeletedRecordsLeaveALiveBundleAfterThirtyDays) {
   options.bundle_bytes = 1 << 20;
   append_batches(2, 1);
   offload();
-  wire::Request request;
-  request.mutable_trim()->set_stream(stream);
-  request.mutable_trim()->set_shard(1);
-  request.mutable_trim()->set_before_offset(2);
-  ASSERT_FALSE(ask(request).error);
+  ASSERT_FALSE(ask(trim_request(stream, 1, 2)).error);
   store->clock += 29 * kDay;
   back_up();
   ASSERT_EQ(bundles().at(0).shards_size(), 2);
@@ -680,10 +661,7 @@ TEST_F(PublishTest, DeletedRecordsLeaveALiveBundleAfterThirtyDays) {
 TEST_F(PublishTest, TrimmedBundlesLeaveTheTier) {
   append_batches(2, 1);
   offload();
-  wire::Request request;
-  request.mutable_trim()->set_stream(stream);
-  request.mutable_trim()->set_before_offset(9);
-  ASSERT_FALSE(ask(request).error);
+  ASSERT_FALSE(ask(trim_request(stream, 0, 9)).error);
   expect_intact();
   EXPECT_EQ(bundles().size(), 3U);
   EXPECT_EQ(std::ranges::count_if(tier().bundles(), net::is_sublist), 1);

@@ -4,7 +4,6 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <stdlib.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -59,6 +58,7 @@
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
+#include "tests/support/temporary_directory.h"
 
 namespace lignum::server::testing {
 namespace {
@@ -78,12 +78,7 @@ net::CallResult ask(SimCluster& cluster, const wire::Request& request,
     if (!answer) continue;
     result.error = net::failure_of(answer->response);
     if (result.error && result.error->may_retry()) continue;
-    std::vector<std::byte> all;
-    for (const Payload& chunk : answer->payload) {
-      all.insert(all.end(), chunk.bytes().begin(), chunk.bytes().end());
-    }
-    return {
-        .error = result.error, .response = answer->response, .payload = Payload(std::move(all))};
+    return call_result_of(*answer);
   }
   return result;
 }
@@ -119,19 +114,14 @@ class RestoreTest : public ClusterTest {
     return result.error ? std::optional(result.error->code()) : std::nullopt;
   }
   static ProducerInfo new_producer(SimCluster& from) {
-    wire::Request init;
-    init.mutable_init_producer();
-    const auto result = ask(from, init);
+    const auto result = ask(from, init_producer_request());
     EXPECT_TRUE(result.response.has_init_producer());
     return {.id = ProducerId(result.response.init_producer().producer_id()),
             .epoch = 0,
             .base_sequence = 0};
   }
   void trim(std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(before);
-    ASSERT_TRUE(ask(cluster, request).response.has_trim());
+    ASSERT_TRUE(ask(cluster, trim_request(stream, 0, before)).response.has_trim());
   }
 
   void back_up() {
@@ -473,8 +463,7 @@ class TierRestore : public RestoreTest {
     original = read_all(cluster);
   }
   void set_local_retention(std::int64_t ms) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name("app");
+    wire::Request request = change_request("app");
     request.mutable_change_stream()->mutable_settings()->set_local_retention_ms(ms);
     ASSERT_FALSE(ask(cluster, request).error);
   }
@@ -487,10 +476,7 @@ class TierRestore : public RestoreTest {
   }
   // The original cluster deletes its records, and all backups of them expire.
   net::Expired expire_source() {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(25);
-    EXPECT_FALSE(ask(cluster, request).error);
+    EXPECT_FALSE(ask(cluster, trim_request(stream, 0, 25)).error);
     store.clock += 10 * kDay;
     const net::BackupResult made = publish(cluster, store);
     auto own = source();
@@ -812,8 +798,8 @@ TEST_F(TierRestore, CompactedLogBeginsAfterTheChunksOfAnUnfinishedCompaction) {
 }
 
 TEST_F(TierRestore, CommandLetsTheBackupUrlInheritAnIndependentCopy) {
-  std::string root = (std::filesystem::temp_directory_path() / "lignum-restore-XXXXXX").string();
-  ASSERT_NE(::mkdtemp(root.data()), nullptr);
+  const TemporaryDirectory directory;
+  const std::string& root = directory.path();
   std::filesystem::create_directory(root + "/new");
   storage::DirectoryStore copy(root);
   storage::DirectoryStore location(root + "/new");
@@ -831,23 +817,16 @@ TEST_F(TierRestore, CommandLetsTheBackupUrlInheritAnIndependentCopy) {
   EXPECT_TRUE(run_restore({.url = root}, deps));
   EXPECT_THAT(out, HasSubstr("new cluster " + location.directories()->at(0)));
   EXPECT_THAT(out, HasSubstr("78 more records are offloaded"));
-  std::filesystem::remove_all(root);
 }
 
 // Runs `logd restore` on real directories and starts logd on the result.
 class RestoreCommand : public RestoreTest {
  protected:
-  RestoreCommand() {
-    std::string pattern =
-        (std::filesystem::temp_directory_path() / "lignum-restore-XXXXXX").string();
-    directory = ::mkdtemp(pattern.data());
-    std::filesystem::create_directory(directory + "/backups");
-  }
-  ~RestoreCommand() override { std::filesystem::remove_all(directory); }
+  RestoreCommand() { std::filesystem::create_directory(directory.path() + "/backups"); }
 
   void SetUp() override {
     RestoreTest::SetUp();
-    storage::DirectoryStore backups(directory + "/backups");
+    storage::DirectoryStore backups(directory.path() + "/backups");
     for (int i = 0; i < 2; ++i) {
       net::ClusterReader reader = reader_of(cluster);
       const auto outcome = net::make_backup(reader, backups, {});
@@ -861,10 +840,10 @@ class RestoreCommand : public RestoreTest {
   // Returns the error, if any, and stores the command's output in `out`.
   std::optional<Error> run(RestoreRequest request, const std::string& token_file = {}) {
     out.clear();
-    request.url = directory + "/backups";
+    request.url = directory.path() + "/backups";
     std::uint64_t number = 1;
     const auto done =
-        run_restore(request, {.data = directory + "/data",
+        run_restore(request, {.data = directory.path() + "/data",
                               .token_file = token_file,
                               .now = {.wall = moments.back(), .monotonic = {}},
                               .make_number = [&] { return ++number; },
@@ -874,7 +853,7 @@ class RestoreCommand : public RestoreTest {
     return done ? std::nullopt : std::optional<Error>(done.error());
   }
 
-  std::string directory;
+  TemporaryDirectory directory;
   std::vector<WallTime> moments;
   std::vector<std::uint64_t> records;
   std::string out;
@@ -883,7 +862,7 @@ class RestoreCommand : public RestoreTest {
 TEST_F(RestoreCommand, LogdStartsFromRestoredDirectory) {
   ASSERT_EQ(run({.dry_run = true}), std::nullopt);
   EXPECT_THAT(out, HasSubstr("nothing was changed"));
-  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+  EXPECT_FALSE(std::filesystem::exists(directory.path() + "/data"));
   const auto failed = run({});
   ASSERT_EQ(failed, std::nullopt) << failed->message();
   EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[1])));
@@ -891,12 +870,12 @@ TEST_F(RestoreCommand, LogdStartsFromRestoredDirectory) {
   Settings settings;
   settings.options.listen = "127.0.0.1:0";
   settings.options.http = "off";
-  settings.options.data = directory + "/data";
+  settings.options.data = directory.path() + "/data";
   settings.options.log_level = "error";
   App app(settings);
   const auto started = app.start();
   ASSERT_TRUE(started) << started.error().message();
-  EXPECT_EQ(*read_token(directory + "/data/token"), std::string(64, 'b'));
+  EXPECT_EQ(*read_token(directory.path() + "/data/token"), std::string(64, 'b'));
   const auto client = Client::connect({.endpoints = {"127.0.0.1:" + std::to_string(app.port())}});
   ASSERT_TRUE(client) << client.error().message();
   const auto ack = (*client)->append_wait("app", {.value = to_bytes("after")});
@@ -911,30 +890,30 @@ TEST_F(RestoreCommand, SelectsRequestedBackup) {
       rfc3339(moments[0] - moments[0].time_since_epoch() % kSecond, Zone::kUtc);
   ASSERT_EQ(run({.at = between}), std::nullopt);
   EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[0])));
-  std::filesystem::remove_all(directory + "/data");
+  std::filesystem::remove_all(directory.path() + "/data");
   EXPECT_EQ(run({.at = rfc3339(moments[0] - kSecond, Zone::kUtc)}).value().code(), Errc::kNotFound);
   EXPECT_EQ(run({.cluster = std::string(32, '1')}).value().code(), Errc::kNotFound);
   EXPECT_EQ(run({.old_cluster_is_gone = true}).value().code(), Errc::kInvalidArgument);
-  const std::string file = directory + "/token";
+  const std::string file = directory.path() + "/token";
   std::ofstream(file) << std::string(64, 'c');
   EXPECT_THAT(run({.old_cluster_is_gone = true}, file).value().message(),
               HasSubstr("does not have the token"));
-  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+  EXPECT_FALSE(std::filesystem::exists(directory.path() + "/data"));
 }
 
 TEST_F(RestoreCommand, EveryPatternMustMatchAStream) {
   EXPECT_THAT(run({.streams = {"app", "x*"}}).value().message(), HasSubstr("matches 'x*'"));
-  EXPECT_FALSE(std::filesystem::exists(directory + "/data"));
+  EXPECT_FALSE(std::filesystem::exists(directory.path() + "/data"));
   ASSERT_EQ(run({.streams = {"a*", "app"}}), std::nullopt);
   EXPECT_THAT(out, HasSubstr(fmt::format("restored {} records", records[1])));
 }
 
 TEST_F(RestoreCommand, LogdRejectsIncompleteRestore) {
-  std::filesystem::create_directory(directory + "/data");
-  std::ofstream(directory + "/data/restoring") << "";
+  std::filesystem::create_directory(directory.path() + "/data");
+  std::ofstream(directory.path() + "/data/restoring") << "";
   Settings settings;
   settings.options.listen = "127.0.0.1:0";
-  settings.options.data = directory + "/data";
+  settings.options.data = directory.path() + "/data";
   settings.options.log_level = "error";
   const auto started = App(settings).start();
   ASSERT_FALSE(started);

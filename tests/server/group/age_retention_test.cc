@@ -17,7 +17,6 @@
 #include "server/replica/append_time_clocks.h"
 #include "server/service/call.h"
 #include "storage/node/state_store.h"
-#include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
@@ -25,25 +24,15 @@
 namespace lignum::server {
 namespace {
 
-using testing::append_request;
 using testing::ClusterTest;
 using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
 using testing::kYear;
-using testing::make_batch;
 using testing::NodeTest;
 
-wire::Request offsets_request(std::uint64_t stream) {
-  wire::Request request;
-  request.mutable_offsets()->set_stream(stream);
-  request.mutable_offsets()->set_shard(0);
-  return request;
-}
-
 wire::Request kept_for(Duration age) {
-  wire::Request request = create_request("app");
-  request.mutable_create_stream()->set_shards(1);
+  wire::Request request = create_request("app", 1);
   request.mutable_create_stream()->set_retention_ms(to_millis(age));
   return request;
 }
@@ -58,7 +47,7 @@ class NodeAge : public NodeTest {
   }
   void append_one() { ASSERT_TRUE(append(stream, 0, 1)->response.has_append()); }
   std::uint64_t deleted() {
-    return node->call(offsets_request(stream))->response.offsets().start_offset();
+    return node->call(testing::offsets_request(stream))->response.offsets().start_offset();
   }
   void pass(Duration time) { node->world.advance(time); }
   void set_clock(Duration by) { node->world.now.wall += by; }
@@ -243,18 +232,9 @@ class ClusterAge : public ClusterTest {
     ASSERT_TRUE(append(1));
   }
   std::uint64_t deleted() {
-    return cluster.call(*cluster.leader(testing::kData), offsets_request(stream))
+    return cluster.call(*cluster.leader(testing::kData), testing::offsets_request(stream))
         ->response.offsets()
         .start_offset();
-  }
-  // Makes node `i` lead.
-  bool lead(std::size_t i) {
-    return cluster.wait([&] {
-      const auto leader = cluster.leader(testing::kData);
-      if (leader == i) return true;
-      if (leader) static_cast<void>(leading_replica().transfer_leadership(cluster.cell(i).self));
-      return false;
-    });
   }
 };
 
@@ -263,7 +243,7 @@ TEST_F(ClusterAge, NewLeaderWithClockAheadDeletesNothing) {
   cluster.node(0).world.now.wall += 10 * kYear;
   begin(60 * kSecond);
   for (const std::size_t next : {0U, 1U, 0U}) {
-    ASSERT_TRUE(lead(next));
+    ASSERT_TRUE(cluster.make_leader(testing::kData, next));
     ASSERT_TRUE(append(1));
     cluster.advance(15 * kSecond);
     EXPECT_EQ(deleted(), 0U);
@@ -292,7 +272,7 @@ TEST_F(ClusterAge, SingleWrongClockDoesNotDetermineDowntime) {
   for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
   ASSERT_TRUE(cluster.start_all());
   cluster.node(0).world.now.wall += 10 * kYear;
-  ASSERT_TRUE(lead(0));
+  ASSERT_TRUE(cluster.make_leader(testing::kData, 0));
   cluster.advance(20 * kSecond);
   EXPECT_EQ(deleted(), 0U);
 }
@@ -304,7 +284,7 @@ TEST_F(ClusterAge, MajorityOfClocksDeterminesDowntime) {
   for (std::size_t i = 0; i < cluster.size(); ++i) cluster.kill(i);
   ASSERT_TRUE(cluster.start_all());
   for (std::size_t i = 0; i < 2; ++i) cluster.node(i).world.now.wall += 100 * kSecond;
-  ASSERT_TRUE(lead(2));
+  ASSERT_TRUE(cluster.make_leader(testing::kData, 2));
   cluster.advance(9 * kSecond);
   EXPECT_EQ(deleted(), 0U);
   cluster.advance(5 * kSecond);

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -104,18 +103,6 @@ class ClusterClock : public ClusterTest {
   ClusterClock() {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 2;
   }
-  // Makes node `i` lead the group.
-  bool lead(GroupId group, std::size_t i) {
-    return cluster.wait([&] {
-      const auto leader = cluster.leader(group);
-      if (leader == i) return true;
-      if (!leader) return false;
-      const auto replicas = cluster.node(*leader).host().replicas();
-      static_cast<void>((*std::ranges::find(replicas, group, &Replica::group))
-                            ->transfer_leadership(cluster.cell(i).self));
-      return false;
-    });
-  }
 };
 
 // One node leads a group with a clock that is a year ahead; a reader merges it with a group that
@@ -125,7 +112,7 @@ TEST_F(ClusterClock, RemoteGroupClosesAppendTimeSeenOnOtherNode) {
   const GroupId other(2);
   ASSERT_TRUE(cluster.start_all());
   cluster.node(0).world.now.wall += kYear;
-  ASSERT_TRUE(lead(ahead, 0) && lead(other, 1));
+  ASSERT_TRUE(cluster.make_leader(ahead, 0) && cluster.make_leader(other, 1));
   // Until both groups have a shard.
   std::map<GroupId, std::uint32_t> shards;
   for (int i = 0; shards.size() < 2; ++i) {

@@ -142,9 +142,8 @@ class Life {
     if (acked_.empty() || random_.below(4) != 0) return;
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
       if (!cluster_.up(i) || cluster_.status_of(i, kData).role != raft::Role::kLeader) continue;
-      wire::Request request;
-      request.mutable_trim()->set_stream(stream_);
-      request.mutable_trim()->set_before_offset(acked_.rbegin()->first - random_.below(3));
+      wire::Request request =
+          testing::trim_request(stream_, 0, acked_.rbegin()->first - random_.below(3));
       request.set_deadline_ms(5000);
       cluster_.node(i).send(request);
     }

@@ -29,8 +29,6 @@
 #include "server/replica/leadership.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/format/compression.h"
-#include "storage/format/record_batch_builder.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
@@ -40,19 +38,15 @@
 namespace lignum::server {
 namespace {
 
-using ::testing::AllOf;
 using testing::append_request;
 using testing::ClusterTest;
 using testing::code_of;
-using ::testing::Contains;
 using testing::create_request;
-using ::testing::HasSubstr;
 using testing::kData;
 using testing::kElection;
 using testing::make_batch;
 using testing::Pending;
 using testing::read_request;
-using testing::SimCluster;
 
 TEST_F(ClusterTest, OneLeaderIsElectedInEveryGroup) {
   ASSERT_TRUE(cluster.start_all());
@@ -95,19 +89,16 @@ TEST_F(ClusterTest, ReplicasHoldIdenticalRecords) {
 }
 
 TEST_F(ClusterTest, CommitIndexIsPiggybackedOrSentPromptly) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   std::size_t without_entries = 0;
   cluster.on_deliver([&](const net::PeerMessage& message) {
-    const auto* const sent = std::get_if<raft::Message>(&message.body);
-    const auto* const entries = sent ? std::get_if<raft::AppendEntries>(&sent->body) : nullptr;
+    const auto* const entries = testing::raft_body<raft::AppendEntries>(message);
     if (message.group == kData && entries && entries->entries.empty()) ++without_entries;
     return true;
   });
   constexpr std::size_t kAppends = 20;
   for (std::size_t i = 0; i < kAppends; ++i) {
-    const Pending pending = cluster.node(*cluster.leader(kData))
-                                .send(append_request(stream, 0), make_batch(1, std::nullopt));
+    const Pending pending = send_append(*cluster.leader(kData));
     cluster.advance(Duration(500));
     ASSERT_TRUE(pending->has_value());
   }
@@ -154,12 +145,10 @@ TEST_F(ClusterTest, FollowerRedirectsToLeader) {
 }
 
 TEST_F(ClusterTest, NothingIsAckedBeforeAMajorityHasFlushed) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(i != leader);
-  const Pending pending =
-      cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
+  const Pending pending = send_append(leader);
   cluster.advance(200 * kMillisecond);
   EXPECT_FALSE(pending->has_value());
   cluster.node((leader + 1) % 3).world.hold_flushes(false);
@@ -169,12 +158,10 @@ TEST_F(ClusterTest, NothingIsAckedBeforeAMajorityHasFlushed) {
 }
 
 TEST_F(ClusterTest, CommitDoesNotWaitForLeaderFlush) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   cluster.node(leader).world.hold_flushes(true);
-  const Pending pending =
-      cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
+  const Pending pending = send_append(leader);
   cluster.advance(200 * kMillisecond);
   // The two followers commit the entry, but the leader applies only locally durable entries.
   EXPECT_FALSE(pending->has_value());
@@ -186,12 +173,10 @@ TEST_F(ClusterTest, CommitDoesNotWaitForLeaderFlush) {
 
 // A tail that read from a follower can be ahead of the leader's own disk.
 TEST_F(ClusterTest, LeaderWithSlowDiskDoesNotRejectCommittedOffset) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   cluster.node(leader).world.hold_flushes(true);
-  const Pending pending =
-      cluster.node(leader).send(append_request(stream, 0), make_batch(1, std::nullopt));
+  const Pending pending = send_append(leader);
   cluster.advance(200 * kMillisecond);
   const auto ahead = cluster.call((leader + 1) % 3, read_request(stream, 0, 0));
   ASSERT_TRUE(ahead && ahead->response.has_read()) << message_of(ahead);
@@ -242,8 +227,7 @@ TEST_F(ClusterTest, FullRestartLosesNothing) {
 }
 
 TEST_F(ClusterTest, LaggingFollowerCatchesUpFromDisk) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t late = (*cluster.leader(kData) + 1) % 3;
   cluster.kill(late);
   // More than the replicas keep in memory.
@@ -256,13 +240,12 @@ TEST_F(ClusterTest, LaggingFollowerCatchesUpFromDisk) {
 }
 
 TEST_F(ClusterTest, UncommittedTailIsTruncated) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
   std::vector<Pending> lost;
   for (int i = 0; i < 5; ++i) {
-    lost.push_back(cluster.node(old).send(append_request(stream, 0), make_batch(4, std::nullopt)));
+    lost.push_back(send_append(old, 4));
   }
   cluster.node(old).world.run();
   EXPECT_GT(cluster.status_of(old, kData).durable, cluster.status_of(old, kData).commit);
@@ -289,10 +272,8 @@ TEST_F(ClusterTest, PartitionedFollowerServesNoCompactedShard) {
   const std::uint64_t table = cluster.make_stream(create, kData).value_or(0);
   ASSERT_TRUE(settle());
   const Bytes key = std::as_bytes(std::span("key"));
-  BatchBuilder builder;
-  ASSERT_TRUE(builder.add({.key = key, .value = key, .headers = {}}));
   const std::size_t leader = *cluster.leader(kData);
-  cluster.call(leader, append_request(table, 0), builder.build(std::nullopt, Codec::kNone).value());
+  cluster.call(leader, append_request(table, 0), testing::make_keyed_batch(key, key));
   ASSERT_TRUE(settle());
   const std::size_t follower = (leader + 1) % 3;
   const auto batches = [&](std::uint64_t of) {
@@ -322,9 +303,7 @@ TEST_F(ClusterTest, PartitionedLeaderFailsRequestForProducerId) {
   serve();
   const std::size_t leader = *cluster.leader(kMetaGroup);
   cluster.cut_off(leader);
-  wire::Request request;
-  request.mutable_init_producer();
-  EXPECT_NE(code_of(cluster.call(leader, request)), Errc{});
+  EXPECT_NE(code_of(cluster.call(leader, testing::init_producer_request())), Errc{});
   EXPECT_EQ(cluster.node(leader).host().pending_counts().at(kMetaGroup).producers_waiting, 0U);
 }
 
@@ -355,8 +334,7 @@ TEST_F(ClusterTest, DeletingAStreamReleasesItsParkedReads) {
 }
 
 TEST_F(ClusterTest, PartitionedLeaderRejectsLinearizableRead) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   wire::Request request = read_request(stream, 0, 0);
   request.mutable_read()->set_linearizable(true);
@@ -372,14 +350,12 @@ TEST_F(ClusterTest, PartitionedLeaderRejectsLinearizableRead) {
 
 // The TimeoutNow message to the last voter is lost, as on a broken connection.
 TEST_F(ClusterTest, GroupShrunkToOneVoterStaysAvailable) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t heir = (*cluster.leader(kData) + 1) % 3;
   int lost = 0;
   cluster.on_deliver([&lost](const net::PeerMessage& message) {
-    const auto* const sent = std::get_if<raft::Message>(&message.body);
-    const bool tells = sent != nullptr && message.group == kData &&
-                       std::holds_alternative<raft::TimeoutNow>(sent->body);
+    const bool tells =
+        message.group == kData && testing::raft_body<raft::TimeoutNow>(message) != nullptr;
     lost += tells ? 1 : 0;
     return !tells;
   });
@@ -392,8 +368,7 @@ TEST_F(ClusterTest, GroupShrunkToOneVoterStaysAvailable) {
 // The last voter has the single-voter configuration and a later append that the previous leader
 // acknowledged, but does not know that either is committed.
 TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   const std::size_t heir = (old + 1) % 3;
   const auto before = bytes_of(heir);
@@ -415,8 +390,7 @@ TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
   });
   ASSERT_TRUE(leave_to(heir));
   ASSERT_TRUE(cluster.wait([&] { return leading_replica().core().last().index > joint; }));
-  const Pending appended =
-      cluster.node(old).send(append_request(stream, 0), make_batch(9, std::nullopt));
+  const Pending appended = send_append(old, 9);
   cluster.node(old).world.run();
   held = false;
   ASSERT_TRUE(cluster.wait([&] { return appended->has_value(); }));
@@ -428,9 +402,7 @@ TEST_F(ClusterTest, LastVoterDefersLinearizableReadUntilElected) {
     answer = cluster.call(heir, request);
     return answer && answer->response.has_read();
   }));
-  std::size_t bytes = 0;
-  for (const Payload& chunk : answer->payload) bytes += chunk.bytes().size();
-  EXPECT_GT(bytes, before.size());
+  EXPECT_GT(testing::payload_bytes(*answer).size(), before.size());
 }
 
 TEST_F(ClusterTest, EveryNodeHasTheRoutingTable) {
@@ -452,12 +424,11 @@ TEST_F(ClusterTest, EveryNodeHasTheRoutingTable) {
 
 // The transfer takes far less than an election timeout, and pending requests get replies.
 TEST_F(ClusterTest, StoppingLeaderTransfersLeadership) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   std::vector<Pending> asked;
   for (int i = 0; i < 5; ++i) {
-    asked.push_back(cluster.node(old).send(append_request(stream, 0), make_batch(4, std::nullopt)));
+    asked.push_back(send_append(old, 4));
   }
   const auto stopped = cluster.node(old).begin_stop();
   constexpr int kMost = 100;
@@ -480,8 +451,7 @@ TEST_F(ClusterTest, StoppingLeaderTransfersLeadership) {
 
 // If the first transfer target does not respond, the leader tries the next.
 TEST_F(ClusterTest, StoppingLeaderSkipsUnresponsiveTransferTarget) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off((old + 1) % 3);
   const auto stopped = cluster.node(old).begin_stop();
@@ -501,12 +471,10 @@ TEST_F(ClusterTest, IsolatedLeaderStopsWithoutTransfer) {
 
 // Invariant F1 of the contract: another node's clock may be correct.
 TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   // This also applies to a busy leader.
-  const Pending busy =
-      cluster.node(old).send(append_request(stream, 0), make_batch(1, std::nullopt));
+  const Pending busy = send_append(old);
   cluster.advance(Duration(1));
   const WallTime appended_at = leading_replica().last_append_time();
   cluster.node(old).world.now.wall += kHour;
@@ -531,9 +499,7 @@ TEST_F(ClusterTest, LeaderTransfersLeadershipAfterClockStep) {
 TEST_F(ClusterTest, ProducerIdsIncreaseAcrossLeaderChanges) {
   serve();
   const auto ask = [&](std::size_t node) -> std::int64_t {
-    wire::Request init;
-    init.mutable_init_producer();
-    const auto answer = cluster.call(node, init);
+    const auto answer = cluster.call(node, testing::init_producer_request());
     if (!answer || !answer->response.has_init_producer()) return 0;
     return answer->response.init_producer().producer_id();
   };

@@ -6,10 +6,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <span>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "net/peer/peer_message.h"
@@ -23,8 +21,7 @@
 #include "raft/messages.h"
 #include "server/group/meta/meta_group.h"
 #include "server/service/call.h"
-#include "storage/format/compression.h"
-#include "storage/format/record_batch_builder.h"
+#include "tests/server/batches.h"
 #include "tests/server/dense_batch.h"
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_cluster.h"
@@ -39,9 +36,7 @@ class CompactorTest : public ::testing::Test {
   void SetUp() override {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = 2;
     ASSERT_TRUE(cluster.start_all());
-    wire::Request create = create_request("table");
-    create.mutable_create_stream()->set_shards(1);
-    stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+    stream = cluster.make_stream(create_request("table", 1), GroupId(2)).value_or(0);
     ASSERT_NE(stream, 0U);
     greet(cluster);
     clients = std::make_unique<InternalClients>(cluster);
@@ -51,8 +46,7 @@ class CompactorTest : public ::testing::Test {
   }
   static wire::Request compact_request(net::ConfigChanges config = {}) {
     config.emplace("cleanup.policy", "compact");
-    wire::Request request;
-    request.mutable_change_stream()->set_name("table");
+    wire::Request request = change_request("table");
     net::encode_config(config, *request.mutable_change_stream()->mutable_config());
     return request;
   }
@@ -68,11 +62,7 @@ class CompactorTest : public ::testing::Test {
   std::uint64_t update_for(int seconds) {
     const Bytes key = std::as_bytes(std::span("key"));
     for (int i = 0; i < seconds; ++i) {
-      BatchBuilder builder;
-      EXPECT_TRUE(builder.add({.key = key, .value = key, .headers = {}}));
-      EXPECT_EQ(code_of(ask(append_request(stream, 0),
-                            builder.build(std::nullopt, Codec::kNone).value())),
-                Errc{});
+      EXPECT_EQ(code_of(ask(append_request(stream, 0), make_keyed_batch(key, key))), Errc{});
       clients->advance(kSecond);
     }
     return cluster.node(0).host().resources().compactions.totals().completed;
@@ -185,9 +175,7 @@ TEST_F(ReplicatedCompactorTest, StreamCannotBecomeCompactedWhileASealIsUncommitt
   const GroupId first = cluster.node(meta).host().router().table()->find("table")->shards.at(0);
   bool sealing = false;
   cluster.on_deliver([&](const net::PeerMessage& message) {
-    const auto* const raft = std::get_if<raft::Message>(&message.body);
-    const auto* const append =
-        raft != nullptr ? std::get_if<raft::AppendEntries>(&raft->body) : nullptr;
+    const auto* const append = raft_body<raft::AppendEntries>(message);
     if (message.group != first || append == nullptr || append->entries.empty()) return true;
     sealing = sealing || append->entries.back().header.kind == EntryKind::kCommand;
     return !sealing;

@@ -28,6 +28,7 @@
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server {
 namespace {
@@ -36,20 +37,17 @@ using jepsen::DiskOp;
 using jepsen::FaultSpan;
 using ::testing::AllOf;
 using testing::append_request;
-using testing::Cell;
 using testing::code_of;
 using testing::create_request;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using testing::make_batch;
-using testing::Pending;
 using testing::read_request;
-using testing::SimNode;
 
 constexpr std::size_t kLargeSegment = std::size_t{128} << 10;
 constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 40;
 
-class CorruptionTest : public ::testing::Test {
+class CorruptionTest : public testing::SingleNodeTest {
  protected:
   CorruptionTest() {
     const SegmentStoreOptions options{.segment_bytes_min = kLargeSegment,
@@ -57,28 +55,11 @@ class CorruptionTest : public ::testing::Test {
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     cell.groups = 1;
     start();
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node->call(request)->response.create_stream().stream().id();
-  }
-  void start() {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
-  }
-  // Restarts the node, so that reads come from disk.
-  void restart() {
-    ASSERT_TRUE(node->stop());
-    node.reset();
-    start();
+    stream = create_stream(create_request("app", 1));
   }
   static std::string text_of(int number) { return fmt::format("{:09000}/", number); }
   std::optional<ServiceReply> append(int number) {
-    const Pending pending =
-        node->send(append_request(stream, 0), make_batch(1, {}, text_of(number)));
-    // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i)
-      node->world.advance(10 * kMillisecond);
-    return *pending;
+    return node->call_and_wait(append_request(stream, 0), make_batch(1, {}, text_of(number)));
   }
   void fill(int count) {
     for (int i = 0; i < count; ++i) {
@@ -123,8 +104,6 @@ class CorruptionTest : public ::testing::Test {
     return found;
   }
 
-  Cell cell;
-  std::unique_ptr<SimNode> node;
   std::uint64_t stream = 0;
 };
 
@@ -173,8 +152,7 @@ TEST_F(CorruptionTest, ReadOfCorruptDataHaltsGroupWithInstructions) {
 
 TEST_F(CorruptionTest, CorruptionAtStartupHaltsGroupWithInstructions) {
   fill(20);
-  ASSERT_TRUE(node->stop());
-  node.reset();
+  ASSERT_NO_FATAL_FAILURE(stop());
   cell.disk->erase("groups/1/manifest");
   start();
   const auto refused = append(20);
@@ -186,8 +164,7 @@ TEST_F(CorruptionTest, CorruptionAtStartupHaltsGroupWithInstructions) {
 
 // The stream exists in the metadata, so the error must not claim that creation failed.
 TEST_F(CorruptionTest, StreamWithUnopenableShardsIsReportedAsCreated) {
-  ASSERT_TRUE(node->stop());
-  node.reset();
+  ASSERT_NO_FATAL_FAILURE(stop());
   cell.disk->erase("groups/1/manifest");
   start();
   const auto made = node->call(create_request("late"));
@@ -270,11 +247,8 @@ TEST_F(CorruptionTest, DoesNotAcknowledgeWritesToRemovedFiles) {
     EXPECT_THAT(node->world.death, HasSubstr("removed"));
     cell.disk = std::make_shared<jepsen::SimDisk>();
     cell.store = std::make_shared<storage::MemoryStateStore>();
-    node.reset();
-    start();
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node->call(request)->response.create_stream().stream().id();
+    restart_after_kill();
+    stream = create_stream(create_request("app", 1));
   }
 }
 

@@ -14,7 +14,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,7 +23,6 @@
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
-#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -32,6 +30,7 @@
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/support/stress.h"
 
 namespace lignum::server {
 namespace {
@@ -46,11 +45,6 @@ using testing::read_request;
 using testing::SimNode;
 
 constexpr std::uint32_t kShards = 2;
-
-bool full_stress() {
-  const char* stress = std::getenv("LIGNUM_STRESS");  // NOLINT(concurrency-mt-unsafe): one thread
-  return stress != nullptr && std::string_view(stress) == "full";
-}
 
 // Checkpoints that survive exactly as far as they were durable: written at once, as LevelDB does
 // with sync.
@@ -117,18 +111,11 @@ class Workload {
   }
   void trim(std::uint64_t stream, std::uint32_t shard, std::uint64_t before) {
     client_history_.trimmed[{stream, shard}] = before;
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_shard(shard);
-    request.mutable_trim()->set_before_offset(before);
-    static_cast<void>(node_.call(request));
+    static_cast<void>(node_.call(testing::trim_request(stream, shard, before)));
   }
   void remove(const std::string& name, std::uint64_t id) {
     client_history_.deleted = id;
-    wire::Request request;
-    request.mutable_delete_stream()->set_name(name);
-    request.mutable_delete_stream()->set_now(true);
-    static_cast<void>(node_.call(request));
+    static_cast<void>(node_.call(testing::delete_now_request(name)));
   }
 
   SimNode& node_;

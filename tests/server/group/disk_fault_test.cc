@@ -32,6 +32,7 @@
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 #include "tests/support/stress.h"
 
 namespace lignum::server {
@@ -78,20 +79,15 @@ class Client {
   Client(SimNode& node, Known& known) : node_(node), known_(known) {}
 
   void create() {
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    const auto answer = node_.call(request);
+    const auto answer = node_.call(create_request("app", 1));
     if (answer && answer->response.has_create_stream()) {
       known_.stream = answer->response.create_stream().stream().id();
     }
   }
   bool append(std::size_t bytes) {
     const std::string text = fmt::format("{:0{}}/", known_.next++, bytes);
-    const auto pending = node_.send(append_request(known_.stream, 0), make_batch(1, {}, text));
-    // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending && !node_.world.dead; ++i)
-      node_.world.advance(10 * kMillisecond);
-    const auto& answer = *pending;
+    const auto answer =
+        node_.call_and_wait(append_request(known_.stream, 0), make_batch(1, {}, text));
     if (answer && answer->response.has_append()) {
       known_.acked[answer->response.append().base_offset()] = text;
       return true;
@@ -105,10 +101,7 @@ class Client {
     if (known_.acked.empty()) return true;
     before = std::min(before, known_.acked.rbegin()->first);
     known_.trimmed = std::max(known_.trimmed, before);
-    wire::Request request;
-    request.mutable_trim()->set_stream(known_.stream);
-    request.mutable_trim()->set_before_offset(before);
-    const auto answer = node_.call(request);
+    const auto answer = node_.call(testing::trim_request(known_.stream, 0, before));
     return answer && answer->response.has_trim();
   }
   // Empty when everything acknowledged and not trimmed is there.
@@ -280,12 +273,13 @@ TEST(DiskFaults, GroupUnreadableAtStartupRecoversLater) {
   EXPECT_EQ(client.missing(), "");
 }
 
-class FullDisk : public ::testing::Test {
+class FullDisk : public testing::SingleNodeTest {
  protected:
+  FullDisk() { cell = make_cell(); }
+
   // Serves, with some records, and with `free` bytes left on the disk.
   void fill(std::uint64_t free) {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
+    ASSERT_NO_FATAL_FAILURE(start());
     client.emplace(*node, known);
     client->create();
     for (int i = 0; i < 3; ++i) ASSERT_TRUE(client->append(5000));
@@ -312,9 +306,7 @@ class FullDisk : public ::testing::Test {
     EXPECT_EQ(after_power_cut(cell, known), "");
   }
 
-  Cell cell = make_cell();
   Known known;
-  std::unique_ptr<SimNode> node;
   std::optional<Client> client;
 };
 
@@ -390,10 +382,7 @@ TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
   EXPECT_GT(before, 20U);
   EXPECT_LT(before, 500U);
   ASSERT_FALSE(node->world.dead) << node->world.death;
-  wire::Request request;
-  request.mutable_delete_stream()->set_name("app");
-  request.mutable_delete_stream()->set_now(true);
-  const auto answer = node->call(request);
+  const auto answer = node->call(testing::delete_now_request("app"));
   EXPECT_TRUE(answer && answer->response.has_delete_stream());
   node->world.advance(10 * kSecond);
   ASSERT_FALSE(node->world.dead) << node->world.death;

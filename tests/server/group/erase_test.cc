@@ -56,9 +56,7 @@ class EraseTest : public ::testing::Test {
   void serve(std::uint32_t groups = 1) {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = groups;
     ASSERT_TRUE(cluster.start_all());
-    wire::Request create = create_request("app");
-    create.mutable_create_stream()->set_shards(1);
-    stream = cluster.make_stream(create, GroupId(groups)).value_or(0);
+    stream = cluster.make_stream(create_request("app", 1), GroupId(groups)).value_or(0);
     ASSERT_NE(stream, 0U);
     greet(cluster);
     // The preferred leaders lead by then, and stay.
@@ -95,10 +93,7 @@ class EraseTest : public ::testing::Test {
     ASSERT_TRUE(reply.response.has_erase()) << reply.response.failure().message();
   }
   void trim(std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(before);
-    ASSERT_TRUE(ask(request).response.has_trim());
+    ASSERT_TRUE(ask(trim_request(stream, 0, before)).response.has_trim());
   }
 
   struct Found {
@@ -182,8 +177,7 @@ class EraseTest : public ::testing::Test {
     advance(kPurge);
   }
   void expect_same_chains() {
-    wire::Request request;
-    request.mutable_describe_stream()->set_name("app");
+    const wire::Request request = describe_request("app");
     const auto chain_on = [&](std::size_t node) {
       return clients->call(node, request).response.describe_stream().shards(0).chain();
     };
@@ -333,9 +327,8 @@ class EraseShareTest : public EraseTest {
   }
   // Creates a stream, and returns a request that erases the most ranges from it.
   wire::Request fill_stream(const std::string& name) {
-    wire::Request create = create_request(name);
-    create.mutable_create_stream()->set_shards(1);
-    stream = clients->call(leader(kMetaGroup), create).response.create_stream().stream().id();
+    const ServiceReply created = clients->call(leader(kMetaGroup), create_request(name, 1));
+    stream = created.response.create_stream().stream().id();
     advance(kSecond);
     append(2 * kEraseRangesMax, "");
     wire::Request request = erase_request(stream, 1, 1);
@@ -451,10 +444,9 @@ TEST_F(EraseTest, FailedRemovalIsReportedOnceAndRetried) {
 TEST_F(EraseTest, MetadataGroupRetriesAFailedRemoval) {
   ASSERT_NO_FATAL_FAILURE(serve());
   const std::size_t node = leader(kMetaGroup);
-  const auto replicas = cluster.node(node).host().replicas();
-  const auto found = std::ranges::find(replicas, kMetaGroup, &Replica::group);
-  ASSERT_NE(found, replicas.end());
-  Replica& replica = **found;
+  Replica* const found = cluster.replica(node, kMetaGroup);
+  ASSERT_NE(found, nullptr);
+  Replica& replica = *found;
   jepsen::SimDisk& disk = *cluster.cell(node).disk;
   disk.fail({.op = jepsen::DiskOp::kRemove,
              .span = jepsen::FaultSpan::kUntilCleared,
@@ -596,10 +588,8 @@ TEST_F(EraseTest, DeletedRecordsArePurgedAfterTheInterval) {
   expect_purged("trimmed");
   EXPECT_THAT(values(0, "", 1), ElementsAre("dropped0"));
 
-  wire::Request request;
-  request.mutable_delete_stream()->set_name("app");
-  request.mutable_delete_stream()->set_now(true);
-  ASSERT_TRUE(clients->call(leader(kMetaGroup), request).response.has_delete_stream());
+  ASSERT_TRUE(
+      clients->call(leader(kMetaGroup), delete_now_request("app")).response.has_delete_stream());
   advance(kMinute + kPurge);
   expect_purged("dropped");
 }

@@ -79,16 +79,14 @@ class EvictionTest : public ::testing::Test {
   }
 
   void create(const std::string& name, std::int64_t evict_after_ms, std::uint32_t shards = 1) {
-    wire::Request request = create_request(name);
-    request.mutable_create_stream()->set_shards(shards);
+    wire::Request request = create_request(name, shards);
     request.mutable_create_stream()->set_evict_after_ms(evict_after_ms);
     const ServiceReply reply = ask_meta(request);
     ASSERT_TRUE(reply.response.has_create_stream()) << reply.response.failure().message();
     advance(kSecond);
   }
   ServiceReply set_policy(const std::string& name, std::int64_t evict_after_ms) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name(name);
+    wire::Request request = change_request(name);
     request.mutable_change_stream()->set_evict_after_ms(evict_after_ms);
     return ask_meta(request);
   }
@@ -134,9 +132,7 @@ class EvictionTest : public ::testing::Test {
     advance(kRound);
   }
   void trim(const std::string& name, std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(route(name).id.value());
-    request.mutable_trim()->set_before_offset(before);
+    const wire::Request request = trim_request(route(name).id.value(), 0, before);
     ASSERT_TRUE(ask_shard(name, 0, request).response.has_trim());
   }
   void erase(const std::string& name, std::uint64_t offset) {
@@ -159,9 +155,7 @@ class EvictionTest : public ::testing::Test {
   }
   // The number of records that the shard has lost.
   std::uint64_t start(const std::string& name, std::uint32_t shard = 0) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(route(name).id.value());
-    request.mutable_offsets()->set_shard(shard);
+    const wire::Request request = offsets_request(route(name).id.value(), shard);
     const ServiceReply reply = ask_shard(name, shard, request);
     EXPECT_TRUE(reply.response.has_offsets()) << reply.response.failure().message();
     return reply.response.offsets().start_offset();
@@ -175,8 +169,7 @@ class EvictionTest : public ::testing::Test {
     return records;
   }
   void set_retention(const std::string& name, Duration age) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name(name);
+    wire::Request request = change_request(name);
     request.mutable_change_stream()->set_retention_ms(to_millis(age));
     request.mutable_change_stream()->set_now(true);
     ASSERT_TRUE(ask_meta(request).response.has_change_stream());

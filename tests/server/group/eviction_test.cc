@@ -571,8 +571,7 @@ TEST_F(EvictionTest, CopyOfACompactionEvictsNothing) {
   append("table", 150);
   set_limit(kLimit);
   cluster->node(0).world.slow(Pool::kRead, 500 * kMillisecond);
-  wire::Request request;
-  request.mutable_change_stream()->set_name("table");
+  wire::Request request = change_request("table");
   for (const auto& [name, value] :
        {std::pair("cleanup.policy", "compact"), std::pair("max.compaction.lag.ms", "100")}) {
     wire::ConfigEntry& entry = *request.mutable_change_stream()->add_config();
@@ -747,9 +746,7 @@ TEST_F(EvictionTest, TrimsCountOnlyOnceTheyAreAppliedAndOverlapsCountOnce) {
   create("app", kNever);
   append("app", 10);
   const auto propose = [this](std::size_t node, std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(route("app").id.value());
-    request.mutable_trim()->set_before_offset(before);
+    const wire::Request request = trim_request(route("app").id.value(), 0, before);
     static_cast<void>(cluster->node(node).send(request));
   };
   const std::size_t deposed = leader();

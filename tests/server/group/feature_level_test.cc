@@ -234,8 +234,7 @@ TEST_P(FeatureLevelTest, StreamsDivertPushesOnlyFromTheirLevel) {
   };
   wire::Request create = testing::create_request("explicit");
   create.mutable_create_stream()->mutable_settings()->set_divert_pushes(true);
-  wire::Request change;
-  change.mutable_change_stream()->set_name("before");
+  wire::Request change = testing::change_request("before");
   change.mutable_change_stream()->mutable_settings()->set_divert_pushes(true);
   const bool is_supported = previous_ >= kDivertLevel;
   upgrade_all();

@@ -38,8 +38,7 @@ using testing::read_request;
 
 // Otherwise space could never be freed.
 TEST_F(ClusterTest, FullDisksAllowElectionAndTrims) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   for (std::size_t i = 0; i < cluster.size(); ++i) {
     cluster.cell(i).disk->set_capacity(cluster.cell(i).disk->used_bytes());
   }
@@ -59,11 +58,8 @@ TEST_F(ClusterTest, FullDisksAllowElectionAndTrims) {
   cluster.heal();
   cluster.advance(10 * kElection);
   for (std::uint64_t before = 1; before <= 20; ++before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_shard(0);
-    request.mutable_trim()->set_before_offset(before);
-    const auto answer = cluster.call(*cluster.leader(kData), request);
+    const auto answer =
+        cluster.call(*cluster.leader(kData), testing::trim_request(stream, 0, before));
     ASSERT_TRUE(answer && answer->response.has_trim()) << before << ": " << message_of(answer);
   }
   EXPECT_TRUE(settle());
@@ -100,10 +96,7 @@ class FullFollowersTest : public ClusterTest {
         << message_of(reply);
   }
   void expect_trim_commits() {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(1);
-    const auto reply = cluster.call(*cluster.leader(kData), request);
+    const auto reply = cluster.call(*cluster.leader(kData), testing::trim_request(stream, 0, 1));
     EXPECT_TRUE(reply && reply->response.has_trim()) << message_of(reply);
   }
 
@@ -243,11 +236,10 @@ TEST_F(BorrowingFollowersTest, LargeErasureDoesNotBlockTrims) {
 
 // Truncating the log needs a new segment.
 TEST_F(ClusterTest, TruncationWaitsForDiskSpace) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
-  (void)cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  (void)send_append(old);
   // Wait until the idle log releases its preallocated segment.
   cluster.advance(15 * kSecond);
   ASSERT_NE(cluster.leader(kData), old);
@@ -280,8 +272,7 @@ TEST(FullDiskSnapshotFiles, FailedSnapshotFileLeavesNoFiles) {
 
 // The membership change comes first in both index and append time.
 TEST_F(ClusterTest, EntryAfterMembershipChangeIsOrderedAfterIt) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t other = (*cluster.leader(kData) + 1) % cluster.size();
   const std::vector<raft::MemberChange> changes = {
       {.replica = cluster.cell(other).self, .role = raft::MemberRole::kLearner}};
@@ -296,8 +287,7 @@ TEST_F(ClusterTest, EntryAfterMembershipChangeIsOrderedAfterIt) {
 
 // Only the leader closes time, so a reader on a follower would wait forever.
 TEST_F(ClusterTest, ReadThatClosesTimeIsRedirectedToLeader) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leads = *cluster.leader(kData);
   auto request = read_request(stream, 0, 1);
   request.mutable_read()->set_wait_ms(5000);

@@ -27,14 +27,7 @@ class Spread : public ClusterTest {
   }
   // Moves leadership to a node other than `node`.
   [[nodiscard]] bool take_from(std::size_t node) {
-    const std::size_t other = (node + 1) % cluster.size();
-    return cluster.wait([&] {
-      const auto leader = cluster.leader(kData);
-      if (!leader) return false;
-      if (*leader == other) return true;
-      static_cast<void>(leading_replica().transfer_leadership(cluster.cell(other).self));
-      return false;
-    });
+    return cluster.make_leader(kData, (node + 1) % cluster.size());
   }
 };
 

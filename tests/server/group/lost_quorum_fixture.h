@@ -19,7 +19,6 @@
 #include "net/peer/peer_message.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
-#include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/quorum_loss_recovery.h"
@@ -85,16 +84,7 @@ class LostQuorum {
     ASSERT_TRUE(append(3));
   }
   bool append(std::uint32_t records) {
-    for (int i = 0; i < 200; ++i) {
-      const auto leads = cluster.leader(kData);
-      if (leads) {
-        const auto answer =
-            cluster.call(*leads, append_request(stream, 0), make_batch(records, std::nullopt));
-        if (answer && answer->response.has_append()) return true;
-      }
-      cluster.advance(50 * kMillisecond);
-    }
-    return false;
+    return cluster.append(kData, append_request(stream, 0), make_batch(records, std::nullopt));
   }
   bool same_applied() {
     return cluster.wait([&] {
@@ -109,13 +99,9 @@ class LostQuorum {
     });
   }
   std::vector<std::byte> bytes_of(std::size_t i) {
-    std::vector<std::byte> bytes;
     const auto answer = cluster.call(i, read_request(stream, 0, 0));
-    if (!answer || !answer->response.has_read()) return bytes;
-    for (const Payload& chunk : answer->payload) {
-      bytes.insert(bytes.end(), chunk.bytes().begin(), chunk.bytes().end());
-    }
-    return bytes;
+    if (!answer || !answer->response.has_read()) return {};
+    return payload_bytes(*answer);
   }
 
   // Returns the reports of the surviving nodes, checking that they round-trip as text.
@@ -227,10 +213,8 @@ class ReopenedShard : public ::testing::Test {
     return reply ? reply->response : wire::Response();
   }
   bool remove() {
-    wire::Request request;
-    request.mutable_delete_stream()->set_name("app");
-    request.mutable_delete_stream()->set_now(true);
-    return call(cluster.leader(kMetaGroup).value_or(kPurged), request).has_delete_stream();
+    return call(cluster.leader(kMetaGroup).value_or(kPurged), delete_now_request("app"))
+        .has_delete_stream();
   }
   bool change(const std::string& name, const wire::ChangeStreamRequest& settings) {
     wire::Request request;

@@ -30,8 +30,6 @@
 #include "server/group/host/offline_quorum_recovery.h"
 #include "server/group/host/quorum_recovery_report.h"
 #include "server/replica/replica.h"
-#include "storage/format/compression.h"
-#include "storage/format/record_batch_builder.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
@@ -114,8 +112,7 @@ TEST_F(ForgottenMove, ATimeAmongLostRecordsFindsTheStartOfTheGap) {
   ASSERT_NO_FATAL_FAILURE(play(true, false));
   advance(15);
   const auto offset_at = [this](WallTime time) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(trial.stream);
+    wire::Request request = offsets_request(trial.stream);
     request.mutable_offsets()->set_at_us(to_micros(time));
     return call(kData, request).offsets().offset();
   };
@@ -139,9 +136,8 @@ TEST(LostQuorum, UndoneDeletionClosesOnlyTheShardsThatWereDropped) {
   SimCluster& cluster = trial.cluster;
   for (std::size_t i = 0; i < 3; ++i) cluster.cell(i).groups = 2;
   ASSERT_TRUE(cluster.start_all());
-  wire::Request create = create_request("app");
-  create.mutable_create_stream()->set_shards(2);
-  const std::uint64_t stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+  const std::uint64_t stream =
+      cluster.make_stream(create_request("app", 2), GroupId(2)).value_or(0);
   cluster.advance(kSecond);
   const auto dropping = cluster.node(0).host().router().table()->group_of(
       {.stream = StreamId(stream), .shard = ShardNumber(0)});
@@ -150,9 +146,7 @@ TEST(LostQuorum, UndoneDeletionClosesOnlyTheShardsThatWereDropped) {
     return message.from().node != NodeId(3) && message.to().node != NodeId(3);
   });
   cluster.advance(5 * kSecond);
-  wire::Request remove;
-  remove.mutable_delete_stream()->set_name("app");
-  remove.mutable_delete_stream()->set_now(true);
+  const wire::Request remove = delete_now_request("app");
   ASSERT_TRUE(cluster.call(cluster.leader(kMetaGroup).value_or(0), remove));
   cluster.advance(2 * kSecond);
   cluster.on_deliver(
@@ -224,8 +218,7 @@ TEST_F(ReopenedShard, IsNotSearchedWithItsOldRecords) {
 }
 
 TEST_F(ReopenedShard, IsNotDescribedAsHealthy) {
-  wire::Request request;
-  request.mutable_describe_stream()->set_name("app");
+  const wire::Request request = describe_request("app");
   EXPECT_THAT(call(kPurged, request).SerializeAsString(), Not(HasSubstr("delete it again")));
   ASSERT_NO_FATAL_FAILURE(let_unpurged_lead());
   EXPECT_THAT(call(kUnpurged, request).SerializeAsString(), HasSubstr("delete it again"));
@@ -294,9 +287,7 @@ class ReopenedCompactedShard : public ReopenedShard {
   bool append_new_records() override { return append_keyed("new"); }
   bool append_keyed(const std::string& key) {
     const Bytes bytes = std::as_bytes(std::span(key));
-    BatchBuilder builder;
-    return builder.add({.key = bytes, .value = bytes, .headers = {}}) &&
-           append_to(trial.stream, 0, builder.build(std::nullopt, Codec::kNone).value());
+    return append_to(trial.stream, 0, make_keyed_batch(bytes, bytes));
   }
 };
 
@@ -378,8 +369,7 @@ TEST(LostQuorum, SurvivorIgnoresSnapshotOfferFromBeforeTheRecovery) {
   ASSERT_TRUE(trial.recover_on(other, facts));
   ASSERT_TRUE(cluster.start(other));
 
-  const auto replicas = cluster.node(other).host().replicas();
-  Replica& replica = **std::ranges::find(replicas, kData, &Replica::group);
+  Replica& replica = *cluster.replica(other, kData);
   const auto begins_transfer = [&](std::uint64_t recovery) {
     net::SnapshotOffer offer;
     offer.from = cluster.cell(4).self;
@@ -633,8 +623,7 @@ TEST(LostQuorum, ReportsLostKeysAndKeepsServing) {
   SimCluster& cluster = trial.cluster;
   ASSERT_NO_FATAL_FAILURE(trial.serve());
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(trial.append(1000));
-  wire::Request request;
-  request.mutable_change_stream()->set_name("app");
+  wire::Request request = change_request("app");
   auto& policy = *request.mutable_change_stream()->add_config();
   policy.set_name("cleanup.policy");
   policy.set_value("compact");

@@ -10,7 +10,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 #include <vector>
 
 #include "net/peer/peer_message.h"
@@ -50,9 +49,7 @@ class Moves : public ::testing::Test {
   void serve(std::uint32_t shards = 1, std::uint32_t groups = 2) {
     for (std::size_t i = 0; i < cluster.size(); ++i) cluster.cell(i).groups = groups;
     ASSERT_TRUE(cluster.start_all());
-    wire::Request create = testing::create_request("app");
-    create.mutable_create_stream()->set_shards(shards);
-    stream = cluster.make_stream(create, GroupId(2)).value_or(0);
+    stream = cluster.make_stream(testing::create_request("app", shards), GroupId(2)).value_or(0);
     ASSERT_NE(stream, 0U);
     testing::greet(cluster);
     // The preferred leaders lead by then, and stay.
@@ -104,20 +101,14 @@ class Moves : public ::testing::Test {
     }
   }
   wire::OffsetsReply offsets(std::optional<WallTime> at = {}) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(stream);
+    wire::Request request = testing::offsets_request(stream);
     request.mutable_offsets()->set_linearizable(true);
     if (at) request.mutable_offsets()->set_at_us(to_micros(*at));
     const ServiceReply answer = ask(request);
     EXPECT_FALSE(answer.response.has_failure()) << answer.response.failure().message();
     return answer.response.offsets();
   }
-  ServiceReply trim(std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(before);
-    return ask(request);
-  }
+  ServiceReply trim(std::uint64_t before) { return ask(testing::trim_request(stream, 0, before)); }
   [[nodiscard]] ShardKey section_key(std::uint32_t number) const {
     return net::stored_key({.stream = StreamId(stream), .shard = ShardNumber(0)}, number);
   }
@@ -147,9 +138,7 @@ class Moves : public ::testing::Test {
   // Starts a move, and keeps its seal from the followers until the next cluster.on_deliver().
   void move_until_seal_is_proposed() {
     cluster.on_deliver([this](const net::PeerMessage& message) {
-      const auto* const raft = std::get_if<raft::Message>(&message.body);
-      const auto* const sent =
-          raft != nullptr ? std::get_if<raft::AppendEntries>(&raft->body) : nullptr;
+      const auto* const sent = testing::raft_body<raft::AppendEntries>(message);
       if (message.group != first || sent == nullptr || sent->entries.empty()) return true;
       sealing = sealing || sent->entries.back().header.kind == EntryKind::kCommand;
       return !sealing;
@@ -218,9 +207,7 @@ TEST_F(Moves, OldGroupRedirectsClientsToNewGroup) {
 
 TEST_F(Moves, NewGroupDetectsDuplicateBatch) {
   ASSERT_NO_FATAL_FAILURE(serve());
-  wire::Request request;
-  request.mutable_init_producer();
-  const ProducerId id(ask(request).response.init_producer().producer_id());
+  const ProducerId id(ask(testing::init_producer_request()).response.init_producer().producer_id());
   inner().advance(kSecond / 10);
   const ProducerInfo content{.id = kContentIds, .epoch = 0, .base_sequence = 0};
   const wire::AppendReply original =
@@ -319,8 +306,7 @@ TEST_F(Moves, RetentionLeavesNoHoleWhileTheOlderGroupIsDown) {
   ASSERT_NO_FATAL_FAILURE(bounce());
   append(2);
   cluster.on_deliver([this](const net::PeerMessage& message) { return message.group != first; });
-  wire::Request request;
-  request.mutable_change_stream()->set_name("app");
+  wire::Request request = testing::change_request("app");
   request.mutable_change_stream()->set_retention_ms(1000);
   request.mutable_change_stream()->set_now(true);
   ask(request);
@@ -342,8 +328,7 @@ TEST_F(Moves, AppendTimesIncreaseAlthoughTheNewGroupsClockIsBehind) {
 TEST_F(Moves, AddedShardBeginsAfterTheRecordsOfShardZero) {
   ASSERT_NO_FATAL_FAILURE(serve());
   const std::int64_t before = append_with_clock_ahead();
-  wire::Request request;
-  request.mutable_change_stream()->set_name("app");
+  wire::Request request = testing::change_request("app");
   request.mutable_change_stream()->set_shards(2);
   ASSERT_EQ(code_of(ask(request)), Errc{});
   inner().advance(kSecond / 10);
@@ -461,9 +446,7 @@ TEST_F(Balance, APlanOfMoreThan300MovesIsMarkedAsPartial) {
   // A node reports 100 shards of each group.
   std::map<std::uint32_t, std::vector<wire::Request>> appends;
   for (const char* const name : {"a", "b", "c"}) {
-    wire::Request create = testing::create_request(name);
-    create.mutable_create_stream()->set_shards(1024);
-    const ServiceReply answer = ask(create);
+    const ServiceReply answer = ask(testing::create_request(name, 1024));
     ASSERT_TRUE(answer.response.has_create_stream()) << answer.response.failure().message();
     const wire::StreamInfo& created = answer.response.create_stream().stream();
     for (const wire::ShardPlacement& shard : created.shards()) {

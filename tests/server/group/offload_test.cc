@@ -96,8 +96,7 @@ class OffloadTest : public ::testing::Test {
   }
   std::size_t leader(GroupId group = GroupId(1)) { return cluster->leader(group).value_or(0); }
   Errc set(const net::StreamSettings& settings) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name("app");
+    wire::Request request = change_request("app");
     request.mutable_change_stream()->set_now(true);
     net::encode_settings(settings, *request.mutable_change_stream());
     const Errc code = code_of(clients->call(leader(kMetaGroup), request));
@@ -220,9 +219,8 @@ TEST_F(OffloadTest, RecordsLeaveOnlyIfTheyWereOldAtAPublication) {
   EXPECT_EQ(shard().local_start, Offset(100));
   EXPECT_LE(cluster->status_of(0, GroupId(1)).usage.disk_bytes, 2 * kSegmentSize);
 
-  wire::Request request;
-  request.mutable_describe_stream()->set_name("app");
-  const auto tier = clients->call(0, request).response.describe_stream().shards(0).tier();
+  const auto tier =
+      clients->call(0, describe_request("app")).response.describe_stream().shards(0).tier();
   EXPECT_EQ(tier.offloaded_records(), 100U);
   EXPECT_EQ(tier.offloaded_bytes(), 100 * kRecordSize);
   EXPECT_EQ(tier.unpublished_bytes() / kRecordSize, 2U);

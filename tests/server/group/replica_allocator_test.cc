@@ -96,7 +96,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     const auto outcome = std::make_shared<std::string>();
     EXPECT_TRUE(cluster.wait([&] {
       const auto leader = cluster.leader(kMetaGroup);
-      return leader && replica_of(*leader, kMetaGroup)->admitting();
+      return leader && cluster.replica(*leader, kMetaGroup)->admitting();
     }));
     cluster.node(cluster.leader(kMetaGroup).value_or(0))
         .host()
@@ -126,19 +126,12 @@ class ReplicaAllocatorTest : public ClusterTest {
       meta.remove_node(id, deadline, std::move(reply));
     });
   }
-  // Null if the node is down or has none.
-  Replica* replica_of(std::size_t node, GroupId group = kData) {
-    if (!cluster.up(node)) return nullptr;
-    const auto all = cluster.node(node).host().replicas();
-    const auto found = std::ranges::find(all, group, &Replica::group);
-    return found == all.end() ? nullptr : *found;
-  }
   // The leader of the data group. Unlike SimCluster::leader(), it allows for nodes without a
   // replica.
   Replica* data_leader() {
     for (std::size_t i = 0; i < cluster.size(); ++i) {
-      if (Replica* const replica = replica_of(i); replica != nullptr && replica->admitting())
-        return replica;
+      Replica* const replica = cluster.replica(i, kData);
+      if (replica != nullptr && replica->admitting()) return replica;
     }
     return nullptr;
   }
@@ -155,7 +148,7 @@ class ReplicaAllocatorTest : public ClusterTest {
   std::size_t meta_voters() {
     const auto leader = cluster.leader(kMetaGroup);
     if (!leader) return 0;
-    const raft::Membership& members = replica_of(*leader, kMetaGroup)->core().membership();
+    const raft::Membership& members = cluster.replica(*leader, kMetaGroup)->core().membership();
     return members.joint() ? 0 : members.voters.size();
   }
 
@@ -265,7 +258,7 @@ TEST_F(DrainTest, AReplicaWhoseTargetDiesGoesToAnotherNode) {
   cluster.kill(target);
   cluster.advance(ReplicaAllocator::kRetargetAfter / 2);
   EXPECT_TRUE(has_replica(target)) << "a restart does not discard the copy";
-  ASSERT_TRUE(cluster.wait([&] { return replica_of(drained) == nullptr; }));
+  ASSERT_TRUE(cluster.wait([&] { return cluster.replica(drained, kData) == nullptr; }));
   const std::vector<std::size_t> after = replicas();
   EXPECT_FALSE(has_replica(target));
   // Rebalancing does not return the replica to the idle, dead node.
@@ -279,7 +272,7 @@ TEST_F(DrainTest, ASilentVoterKeepsItsReplicaDuringADrain) {
   cluster.kill(before[0]);
   cluster.advance(2 * ReplicaAllocator::kRetargetAfter);
   ASSERT_EQ(drain(before[1]), "ok");
-  ASSERT_TRUE(cluster.wait([&] { return replica_of(before[1]) == nullptr; }));
+  ASSERT_TRUE(cluster.wait([&] { return cluster.replica(before[1], kData) == nullptr; }));
   EXPECT_TRUE(has_replica(before[0]));
 }
 
@@ -291,7 +284,7 @@ class FourNodes : public DrainTest {
 TEST_F(FourNodes, ADelayedLeaveReplyDoesNotDeleteAReplicaThatVotesAgain) {
   ASSERT_NO_FATAL_FAILURE(begin());
   const std::size_t node = victim();
-  const ReplicaId old = replica_of(node)->core().self();
+  const ReplicaId old = cluster.replica(node, kData)->core().self();
   std::vector<net::PeerMessage> delayed;
   cluster.on_deliver([&](const net::PeerMessage& message) {
     const bool holds = std::holds_alternative<net::LeaveReply>(message.body) && message.to() == old;
@@ -309,12 +302,13 @@ TEST_F(FourNodes, ADelayedLeaveReplyDoesNotDeleteAReplicaThatVotesAgain) {
   const std::array again = {raft::MemberChange{.replica = old, .role = raft::MemberRole::kLearner}};
   ASSERT_TRUE(cluster.wait(
       [&] { return data_leader() != nullptr && data_leader()->change_membership(again); }));
-  ASSERT_TRUE(cluster.wait([&] { return replica_of(node)->core().membership().is_voter(old); }));
+  ASSERT_TRUE(cluster.wait(
+      [&] { return cluster.replica(node, kData)->core().membership().is_voter(old); }));
 
   for (const net::PeerMessage& reply : delayed) cluster.node(node).host().receive(reply);
   cluster.advance(5 * kSecond);
-  ASSERT_NE(replica_of(node), nullptr);
-  EXPECT_EQ(replica_of(node)->core().self(), old);
+  ASSERT_NE(cluster.replica(node, kData), nullptr);
+  EXPECT_EQ(cluster.replica(node, kData)->core().self(), old);
 }
 
 // The parameter chooses the nodes, and the moment at which one of them crashes.
@@ -362,21 +356,22 @@ TEST_P(ShrinkTest, ThreeNodesBecomeOneAndKeepEveryAcknowledgedRecord) {
   ASSERT_TRUE(cluster.start(crashes));
   ASSERT_TRUE(cluster.wait([&] {
     try_append();
-    const raft::Membership& members = replica_of(last, kMetaGroup)->core().membership();
-    return replica_of(second) == nullptr && members.voters.size() == 1 && !members.joint();
+    const raft::Membership& members = cluster.replica(last, kMetaGroup)->core().membership();
+    return cluster.replica(second, kData) == nullptr && members.voters.size() == 1 &&
+           !members.joint();
   }));
 
   cluster.kill(second);
   cluster.advance(5 * kSecond);
   ASSERT_EQ(remove(second), "ok");
-  ASSERT_TRUE(cluster.wait([&] { return replica_of(last, kMetaGroup)->alone(); }));
+  ASSERT_TRUE(cluster.wait([&] { return cluster.replica(last, kMetaGroup)->alone(); }));
   EXPECT_THAT(remove(last), HasSubstr("the only node"));
   cluster.kill(last);
   ASSERT_TRUE(cluster.start(last));
   const std::uint64_t before = acknowledged_end;
   ASSERT_TRUE(cluster.wait([&] { return try_append(); }));
   EXPECT_GT(acknowledged_end, before);
-  EXPECT_TRUE(replica_of(last)->alone());
+  EXPECT_TRUE(cluster.replica(last, kData)->alone());
 }
 
 INSTANTIATE_TEST_SUITE_P(Crashes, ShrinkTest, ::testing::Range<std::size_t>(0, 30));

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 
@@ -13,25 +12,23 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/group/data/data_group.h"
 #include "server/group/host/group_files.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server {
 namespace {
 
 using testing::append_request;
-using testing::Cell;
 using testing::code_of;
 using testing::create_request;
 using testing::make_batch;
 using testing::read_request;
-using testing::SimNode;
 
 constexpr std::size_t kSegment = std::size_t{64} << 10;
 
-class ResourceExhaustionTest : public ::testing::Test {
+class ResourceExhaustionTest : public testing::SingleNodeTest {
  protected:
   void SetUp() override {
     const SegmentStoreOptions options{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment};
@@ -39,27 +36,17 @@ class ResourceExhaustionTest : public ::testing::Test {
     cell.groups = 1;
     cell.reserve_bytes = std::uint64_t{256} << 10;
     start();
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node->call(request)->response.create_stream().stream().id();
-  }
-  void start() {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
+    stream = create_stream(create_request("app", 1));
   }
   // Another program writes until nothing is left.
   void take_the_rest() { cell.disk->set_capacity(cell.disk->used_bytes()); }
   // Returns the error code, or nullopt if the append was acknowledged.
   std::optional<Errc> append() {
-    const auto pending =
-        node->send(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
-    for (int i = 0; i < 40 && !*pending && !node->world.dead; ++i)
-      node->world.advance(10 * kMillisecond);
-    if (*pending && (*pending)->response.has_append()) {
-      next = (*pending)->response.append().base_offset() + 1;
-      return std::nullopt;
-    }
-    return code_of(*pending);
+    const auto answer =
+        node->call_and_wait(append_request(stream, 0), make_batch(1, {}, std::string(8000, 'x')));
+    if (!answer || !answer->response.has_append()) return code_of(answer);
+    next = answer->response.append().base_offset() + 1;
+    return std::nullopt;
   }
   std::optional<Errc> append_until_refused() {
     std::optional<Errc> refused;
@@ -77,23 +64,10 @@ class ResourceExhaustionTest : public ::testing::Test {
     }
   }
   bool trim(std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_before_offset(before);
-    const auto answer = node->call(request);
+    const auto answer = node->call(testing::trim_request(stream, 0, before));
     return answer && answer->response.has_trim();
   }
-  std::uint64_t log_bytes() {
-    std::uint64_t found = 0;
-    const auto sent = node->host().router().on_group(
-        GroupId(1), [&found](const DataGroup& group) { found = group.status().usage.bytes; });
-    EXPECT_TRUE(sent);
-    node->world.run();
-    return found;
-  }
 
-  Cell cell;
-  std::unique_ptr<SimNode> node;
   std::uint64_t stream = 0;
   // The offset that the next record is given.
   std::uint64_t next = 0;
@@ -141,8 +115,7 @@ TEST_F(ResourceExhaustionTest, FloodOfRetentionChangesLeavesRoomForTrims) {
     }
     return false;
   };
-  wire::Request request;
-  request.mutable_change_stream()->set_name("app");
+  wire::Request request = testing::change_request("app");
   for (int i = 0; i < 3000; ++i) {
     request.mutable_change_stream()->set_retention_ms(to_millis(kDay) + i);
     std::string error;
@@ -156,8 +129,7 @@ TEST_F(ResourceExhaustionTest, FloodOfRetentionChangesLeavesRoomForTrims) {
     if (i % 50 == 0) ASSERT_EQ(append(), Errc::kNoSpace) << i;
   }
   EXPECT_TRUE(eventually([&] { return trim(20); }));
-  node.reset();
-  ASSERT_NO_FATAL_FAILURE(start());
+  ASSERT_NO_FATAL_FAILURE(restart_after_kill());
   EXPECT_EQ(read_all(20), next);
 }
 
@@ -166,8 +138,7 @@ TEST_F(ResourceExhaustionTest, RejectsAppendsWhileOutOfFileDescriptors) {
     SCOPED_TRACE(round);
     for (int i = 0; i < 30; ++i) ASSERT_EQ(append(), std::nullopt);
     // Restart, so that old records are only on disk.
-    node.reset();
-    ASSERT_NO_FATAL_FAILURE(start());
+    ASSERT_NO_FATAL_FAILURE(restart_after_kill());
     cell.disk->set_files_max(0);
     ASSERT_EQ(append_until_refused(), Errc::kTooManyFiles);
     // Reads from disk fail.

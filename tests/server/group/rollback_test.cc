@@ -23,21 +23,20 @@
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server {
 namespace {
 
 using testing::append_request;
-using testing::Cell;
 using testing::code_of;
 using testing::create_request;
 using testing::make_batch;
 using testing::read_request;
-using testing::SimNode;
 
 constexpr std::size_t kRollbackSegment = std::size_t{64} << 10;
 
-class RollbackTest : public ::testing::Test {
+class RollbackTest : public testing::SingleNodeTest {
  protected:
   RollbackTest() {
     const SegmentStoreOptions options{.segment_bytes_min = kRollbackSegment,
@@ -48,12 +47,7 @@ class RollbackTest : public ::testing::Test {
   }
   void start() {
     cell.wall += way_back;
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
-  }
-  void stop() {
-    ASSERT_TRUE(node->stop());
-    node.reset();
+    SingleNodeTest::start();
   }
   void copy() {
     stop();
@@ -68,27 +62,16 @@ class RollbackTest : public ::testing::Test {
     start();
   }
 
-  std::uint64_t create(const std::string& name) {
-    auto request = create_request(name);
-    request.mutable_create_stream()->set_shards(1);
-    const auto answer = node->call(request);
-    EXPECT_TRUE(answer && answer->response.has_create_stream());
-    return answer ? answer->response.create_stream().stream().id() : 0;
-  }
+  std::uint64_t create(const std::string& name) { return create_stream(create_request(name, 1)); }
   ProducerId new_producer() {
-    wire::Request request;
-    request.mutable_init_producer();
-    const auto answer = node->call(request);
+    const auto answer = node->call(testing::init_producer_request());
     EXPECT_TRUE(answer && answer->response.has_init_producer());
     return ProducerId(answer ? answer->response.init_producer().producer_id() : 0);
   }
   std::optional<ServiceReply> append(std::uint64_t stream, std::uint32_t records,
                                      std::optional<ProducerInfo> producer = {},
                                      const std::string& text = "record ") {
-    const auto pending = node->send(append_request(stream, 0), make_batch(records, producer, text));
-    // A segment may have to be prepared first.
-    for (int i = 0; i < 40 && !*pending; ++i) node->world.advance(10 * kMillisecond);
-    return *pending;
+    return node->call_and_wait(append_request(stream, 0), make_batch(records, producer, text));
   }
   std::optional<ServiceReply> read(std::uint64_t stream, std::uint64_t from,
                                    std::optional<WallTime> after = {}) {
@@ -99,8 +82,6 @@ class RollbackTest : public ::testing::Test {
 
   // How far the clock advances at each restart.
   Duration way_back = kSecond;
-  Cell cell;
-  std::unique_ptr<SimNode> node;
   std::unique_ptr<jepsen::SimDisk> copied_disk;
   storage::MemoryStateStore copied_store;
 };
@@ -186,10 +167,7 @@ TEST_F(RollbackTest, RejectsReaderOfLostHistoryAsLogGrows) {
   start();
   expect_refused_above(60);
   // What was trimmed cannot be compared.
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(stream);
-  trim.mutable_trim()->set_before_offset(90);
-  ASSERT_TRUE(node->call(trim)->response.has_trim());
+  ASSERT_TRUE(node->call(testing::trim_request(stream, 0, 90))->response.has_trim());
   EXPECT_TRUE(read(stream, 90, places.at(90))->response.has_read());
   EXPECT_EQ(code_of(read(stream, 93, places.at(93))), Errc::kOtherHistory);
 }

@@ -26,11 +26,10 @@
 #include "raft/base/types.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record.h"
-#include "storage/format/record_batch_builder.h"
 #include "storage/format/record_batch_reader.h"
+#include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/group/eviction_fixture.h"
 #include "tests/server/group/lost_quorum_fixture.h"
@@ -147,11 +146,7 @@ class ShardProbe {
   }
   static std::vector<std::byte> batch_of(std::uint64_t offset) {
     const std::string value = value_of(offset);
-    BatchBuilder builder;
-    EXPECT_TRUE(builder.add({.key = std::as_bytes(std::span("key")),
-                             .value = std::as_bytes(std::span(value)),
-                             .headers = {}}));
-    return builder.build(std::nullopt, Codec::kNone).value();
+    return make_keyed_batch(std::as_bytes(std::span("key")), std::as_bytes(std::span(value)));
   }
   // Returns the offsets of the records in a reply, with "?" for a record that is not ours.
   static std::string records_in(const ServiceReply& reply) {
@@ -210,8 +205,7 @@ class ShardProbe {
     return read_to_end(rest, single);
   }
   std::string offset(std::uint64_t at) {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(stream_);
+    wire::Request request = offsets_request(stream_);
     request.mutable_offsets()->set_from_offset(at);
     return offset_in(call(request));
   }
@@ -244,10 +238,7 @@ class ShardProbe {
     return name_of(call(erase_request(stream_, at, 1))).value_or("ok");
   }
   std::string trim(std::uint64_t at) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream_);
-    request.mutable_trim()->set_before_offset(at);
-    const ServiceReply reply = call(request);
+    const ServiceReply reply = call(trim_request(stream_, 0, at));
     return name_of(reply).value_or(std::to_string(reply.response.trim().start_offset()));
   }
   std::string append(std::uint64_t at) {
@@ -259,8 +250,7 @@ class ShardProbe {
 
   // ---- Single requests.
   [[nodiscard]] wire::Request lookup_of_time(std::uint64_t at) const {
-    wire::Request request;
-    request.mutable_offsets()->set_stream(stream_);
+    wire::Request request = offsets_request(stream_);
     request.mutable_offsets()->set_at_us(times_.at(at));
     return request;
   }
@@ -382,8 +372,7 @@ TEST_F(ShardMatrix, Erased) {
 
 TEST_F(ShardMatrix, Compacted) {
   begin();
-  wire::Request request;
-  request.mutable_change_stream()->set_name("app");
+  wire::Request request = change_request("app");
   net::encode_config(
       net::ConfigChanges{{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "30000"}},
       *request.mutable_change_stream()->mutable_config());
@@ -416,8 +405,7 @@ TEST_F(ShardMatrix, FreedEarlyOnAFollower) {
   append("filler", 30);
   probe->fill_to(kMatrixRecords);
   const std::size_t follower = (leader() + 1) % 3;
-  const auto replicas = cluster->node(follower).host().replicas();
-  Replica& replica = **std::ranges::find(replicas, kData, &Replica::group);
+  Replica& replica = *cluster->replica(follower, kData);
   replica.log_cleaning().set_future_starts(
       {{{.stream = stream, .shard = ShardNumber(0)}, Offset(3)},
        {{.stream = route("filler").id, .shard = ShardNumber(0)}, Offset(30)}},

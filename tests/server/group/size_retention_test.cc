@@ -265,8 +265,7 @@ TEST(StreamSize, NodeRetainsUpToLimitInOneShard) {
   cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
   testing::SimNode node(cell);
   ASSERT_TRUE(node.start()) << node.error;
-  auto create = testing::create_request("app");
-  create.mutable_create_stream()->set_shards(4);
+  wire::Request create = testing::create_request("app", 4);
   create.mutable_create_stream()->set_retention_bytes(kLimit);
   const auto stream = node.call(create)->response.create_stream().stream().id();
   for (int i = 0; i < 64; ++i) {
@@ -276,9 +275,7 @@ TEST(StreamSize, NodeRetainsUpToLimitInOneShard) {
     ASSERT_TRUE(*pending && (*pending)->response.has_append());
   }
   node.world.advance(10 * kSecond);
-  wire::Request describe;
-  describe.mutable_describe_stream()->set_name("app");
-  const auto answer = node.call(describe);
+  const auto answer = node.call(testing::describe_request("app"));
   const auto bytes =
       static_cast<std::int64_t>(answer->response.describe_stream().shards(2).bytes());
   EXPECT_LE(bytes, kLimit);
@@ -290,8 +287,7 @@ TEST(StreamSize, LimitPerShardWaitsForPlannedShards) {
   cell.logs = {.make = make_segmented_log({}), .open = open_segmented_log({})};
   testing::SimNode node(cell);
   ASSERT_TRUE(node.start()) << node.error;
-  auto request = testing::create_request("app");
-  request.mutable_create_stream()->set_shards(1);
+  wire::Request request = testing::create_request("app", 1);
   const std::uint64_t stream = node.call(request)->response.create_stream().stream().id();
   for (int i = 0; i < 20; ++i) {
     ASSERT_TRUE(node.call(testing::append_request(stream, 0),

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,20 +18,19 @@
 #include "storage/format/feature_level.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server {
 namespace {
 
 using testing::append_request;
-using testing::Cell;
 using testing::create_request;
 using testing::make_batch;
 using testing::read_request;
-using testing::SimNode;
 
 constexpr std::size_t kSmallSegment = std::size_t{64} << 10;
 
-class SpaceTest : public ::testing::Test {
+class SpaceTest : public testing::SingleNodeTest {
  protected:
   SpaceTest() {
     const SegmentStoreOptions options{.segment_bytes_min = kSmallSegment,
@@ -40,15 +38,10 @@ class SpaceTest : public ::testing::Test {
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     cell.groups = 1;
   }
-  void start() {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
-  }
   std::uint64_t create(const std::string& name, std::int64_t retention_bytes = -1) {
-    auto request = create_request(name);
-    request.mutable_create_stream()->set_shards(1);
+    wire::Request request = create_request(name, 1);
     if (retention_bytes > 0) request.mutable_create_stream()->set_retention_bytes(retention_bytes);
-    return node->call(request)->response.create_stream().stream().id();
+    return create_stream(request);
   }
   void fill(std::uint64_t stream) {
     for (int i = 0; i < 64; ++i) {
@@ -58,37 +51,20 @@ class SpaceTest : public ::testing::Test {
       ASSERT_TRUE(*pending && (*pending)->response.has_append());
     }
   }
-  std::uint64_t bytes() {
-    std::uint64_t found = 0;
-    const auto sent = node->host().router().on_group(
-        GroupId(1), [&found](const DataGroup& group) { found = group.status().usage.bytes; });
-    EXPECT_TRUE(sent);
-    node->world.run();
-    return found;
-  }
   void remove(const std::string& name) {
-    wire::Request request;
-    request.mutable_delete_stream()->set_name(name);
-    request.mutable_delete_stream()->set_now(true);
-    EXPECT_TRUE(node->call(request)->response.has_delete_stream());
+    EXPECT_TRUE(node->call(testing::delete_now_request(name))->response.has_delete_stream());
   }
-
-  Cell cell;
-  std::unique_ptr<SimNode> node;
 };
 
 TEST_F(SpaceTest, ReclaimsTrimmedRecords) {
   start();
   const auto stream = create("app");
   fill(stream);
-  const auto full = bytes();
+  const auto full = log_bytes();
   EXPECT_GE(full, 8 * kSmallSegment);
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(stream);
-  trim.mutable_trim()->set_before_offset(60);
-  EXPECT_EQ(node->call(trim)->response.trim().start_offset(), 60U);
+  EXPECT_EQ(node->call(testing::trim_request(stream, 0, 60))->response.trim().start_offset(), 60U);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 3 * kSmallSegment);
+  EXPECT_LE(log_bytes(), 3 * kSmallSegment);
   EXPECT_EQ(node->call(read_request(stream, 0, 60))->response.read().next_offset(), 64U);
 }
 
@@ -98,12 +74,10 @@ TEST_F(SpaceTest, ReclaimsDeletedStreamAfterRestart) {
   fill(stream);
   remove("app");
   // The checkpoint holds the deletion, but the space is not reclaimed yet.
-  EXPECT_TRUE(node->stop());
-  node.reset();
-  start();
-  EXPECT_GE(bytes(), 8 * kSmallSegment);
+  restart();
+  EXPECT_GE(log_bytes(), 8 * kSmallSegment);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 3 * kSmallSegment);
+  EXPECT_LE(log_bytes(), 3 * kSmallSegment);
 }
 
 // The metadata lists streams whose shards were dropped, as after a lost quorum of group 0.
@@ -176,7 +150,7 @@ TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
   const auto stream = create("app", 100'000);
   fill(stream);
   node->world.advance(30 * kSecond);
-  EXPECT_LE(bytes(), 5 * kSmallSegment);
+  EXPECT_LE(log_bytes(), 5 * kSmallSegment);
   const auto read = node->call(read_request(stream, 0, 63));
   EXPECT_EQ(read->response.read().batches_size(), 1);
   EXPECT_GT(read->response.read().start_offset(), 40U);

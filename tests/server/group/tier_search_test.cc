@@ -345,10 +345,7 @@ TEST_F(TierSearchTest, QueuedSearchDoesNotKeepOthersOutOfTheCache) {
 
 TEST_F(TierSearchTest, TrimOfOffloadedRecordsLeavesATimeForAlerts) {
   tier->offload(kOffloaded);
-  wire::Request request;
-  request.mutable_trim()->set_stream(stream.value());
-  request.mutable_trim()->set_before_offset(6);
-  ASSERT_EQ(code_of(call(request)), Errc{});
+  ASSERT_EQ(code_of(call(trim_request(stream.value(), 0, 6))), Errc{});
   // This is the shard's last batch in the first sublist.
   EXPECT_EQ(tier->group().state().find(tier->key)->last_trimmed, tier->time_of(10));
 }

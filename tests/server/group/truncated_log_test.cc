@@ -43,9 +43,7 @@ class TruncatedLogTest : public ::testing::Test {
     cell.groups = 1;
     SimNode node(cell);
     ASSERT_TRUE(node.start()) << node.error;
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node.call(request)->response.create_stream().stream().id();
+    stream = node.call(create_request("app", 1))->response.create_stream().stream().id();
     for (int i = 0; i < 5; ++i) {
       const auto pending =
           node.send(append_request(stream, 0), make_batch(1, {}, std::string(500, 'x')));

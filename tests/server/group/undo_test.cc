@@ -59,8 +59,7 @@ class UndoTest : public EvictionTest {
     return ask_meta(request);
   }
   wire::StreamInfo lower(const std::string& name, Duration age, std::int64_t bytes = 0) {
-    wire::Request request;
-    request.mutable_change_stream()->set_name(name);
+    wire::Request request = change_request(name);
     if (age != Duration()) request.mutable_change_stream()->set_retention_ms(to_millis(age));
     if (bytes != 0) request.mutable_change_stream()->set_retention_bytes(bytes);
     return ask_meta(request).response.change_stream().stream();

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <variant>
 
 #include "net/peer/fitness_report.h"
 #include "net/peer/peer_message.h"
@@ -22,6 +21,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/kafka/memory_broker.h"
 #include "tests/server/kafka/test_client.h"
+#include "tests/server/sim_cluster.h"
 
 namespace lignum::server::kafka {
 namespace {
@@ -138,9 +138,7 @@ TEST_F(KafkaFailover, BatchWaitsForALeaderThatIsElectedButNotReady) {
   // Votes arrive, but no entries, so the next leader cannot commit its no-op.
   bool delivers_entries = false;
   cluster.on_deliver([&delivers_entries](net::PeerMessage& message) {
-    const auto* const raft = std::get_if<raft::Message>(&message.body);
-    return delivers_entries || raft == nullptr ||
-           !std::holds_alternative<raft::AppendEntries>(raft->body);
+    return delivers_entries || testing::raft_body<raft::AppendEntries>(message) == nullptr;
   });
   cluster.kill(old);
   std::size_t next = old;

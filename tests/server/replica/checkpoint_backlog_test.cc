@@ -7,12 +7,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 
 #include "jepsen/sim/env/sim_disk.h"
-#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
@@ -21,36 +19,29 @@
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
+#include "tests/server/single_node_fixture.h"
 
 namespace lignum::server {
 namespace {
 
 using testing::append_request;
-using testing::Cell;
 using testing::code_of;
 using testing::create_request;
 using ::testing::HasSubstr;
 using testing::make_batch;
 using testing::read_request;
-using testing::SimNode;
 
 constexpr std::uint32_t kRecords = 8;
 constexpr std::size_t kRecordBytes = std::size_t{900} << 10;
 constexpr std::size_t kBatch = kRecords * kRecordBytes;
 
-class BacklogTest : public ::testing::Test {
+class BacklogTest : public testing::SingleNodeTest {
  protected:
   void SetUp() override {
     cell.logs = {.make = make_segmented_log({}), .open = open_segmented_log({})};
     cell.groups = 1;
     start();
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node->call(request)->response.create_stream().stream().id();
-  }
-  void start() {
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
+    stream = create_stream(create_request("app", 1));
   }
   void break_checkpoints(Errc error) {
     cell.disk->fail(
@@ -74,8 +65,6 @@ class BacklogTest : public ::testing::Test {
     }
   }
 
-  Cell cell;
-  std::unique_ptr<SimNode> node;
   std::uint64_t stream = 0;
 };
 
@@ -91,10 +80,7 @@ TEST_F(BacklogTest, IsBoundedAndClearsAutomatically) {
 
   const auto read = node->call(read_request(stream, 0, 0));
   EXPECT_TRUE(read && read->response.has_read());
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(stream);
-  trim.mutable_trim()->set_before_offset(kRecords);
-  const auto trimmed = node->call(trim);
+  const auto trimmed = node->call(testing::trim_request(stream, 0, kRecords));
   EXPECT_TRUE(trimmed && trimmed->response.has_trim());
 
   // The checkpoint is retried without any request.

@@ -22,6 +22,7 @@
 #include "storage/log/transferable_log.h"
 #include "tests/server/batches.h"
 #include "tests/server/replica/repair_fixture.h"
+#include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server {
@@ -35,8 +36,7 @@ using testing::RepairTest;
 // The reply to a bounded request may arrive after a second corruption has changed the request. Its
 // entries are usable, but it must not determine the end of the log.
 TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t behind = (leads + 2) % 3;
@@ -73,21 +73,20 @@ TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
   EXPECT_FALSE(leader().has_value());
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
   ASSERT_TRUE(cluster.start(leads));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 // A member that is behind supplies an entry of a deposed leader, and the next reply begins with a
 // hole. No chain value can then reveal that the entry is wrong.
 TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   const Index had = cluster.status_of(victim, kGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(100);
-  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
   corrupt_record(victim, 40);
   // One for the repair, and one for the rebuild that follows it.
   std::map<bool, EntryHeader> forged;
@@ -115,7 +114,7 @@ TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
     ASSERT_TRUE(kept && !kept->empty());
     EXPECT_FALSE(kept->front().entry.header == header) << in_rebuild;
   }
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim, 100);
 }
 
@@ -123,8 +122,7 @@ TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
 // the follower, so it commits the entry when its own flush ends. A repair that ended before the
 // entry would leave it on one disk only.
 TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t other = (leads + 2) % 3;
@@ -132,9 +130,7 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
   int answers = 0;
   cluster.on_deliver([&](const net::PeerMessage& message) {
     if (std::holds_alternative<net::RepairReply>(message.body)) ++answers;
-    const auto* const raft = std::get_if<raft::Message>(&message.body);
-    const auto* const append =
-        raft == nullptr ? nullptr : std::get_if<raft::AppendEntries>(&raft->body);
+    const auto* const append = testing::raft_body<raft::AppendEntries>(message);
     return append == nullptr || append->entries.empty() || message.to() != cluster.cell(other).self;
   });
   cluster.node(leads).world.hold_flushes(true);
@@ -157,8 +153,7 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
 // The request waits for the leader to confirm its leadership, which fails. The next request must
 // get a reply.
 TEST_F(RepairTest, LeaderRepliesAfterRegainingLeadership) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t other = (leads + 2) % 3;
@@ -185,33 +180,31 @@ TEST_F(RepairTest, LeaderRepliesAfterRegainingLeadership) {
     }
     return now == leads;
   }));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 // A replica that cannot read what a follower needs must not lead; the others have the data.
 TEST_F(RepairTest, LeaderThatFindsCorruptionInSnapshotIsRepaired) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const Index had = cluster.status_of(victim, kGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(80);
-  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
   ASSERT_EQ(leader(), leads);
   corrupt_record(leads, 90);
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return reported(leads, "group 1 halted"); }));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 80);
 }
 
 // Reopening the log does not help, but the other replicas have the data.
 TEST_F(RepairTest, PermanentReadErrorAtStartupIsRepaired) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   // The headers of a sealed segment and of the active one.
@@ -221,9 +214,7 @@ TEST_F(RepairTest, PermanentReadErrorAtStartupIsRepaired) {
                                      .path_part = segment(victim, "1", last),
                                      .byte = std::uint64_t{0}});
   }
-  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   expect_all(victim);
 }
 

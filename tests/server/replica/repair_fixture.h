@@ -14,7 +14,6 @@
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
-#include "net/proto/client.pb.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
@@ -22,6 +21,7 @@
 #include "server/service/call.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_cluster.h"
+#include "tests/server/sim_node.h"
 
 namespace lignum::server::testing {
 
@@ -32,9 +32,7 @@ class RepairTest : public ::testing::Test {
  protected:
   RepairTest() {
     EXPECT_TRUE(cluster.start_all());
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = cluster.make_stream(request, kGroup).value_or(0);
+    stream = cluster.make_stream(create_request("app", 1), kGroup).value_or(0);
     EXPECT_NE(stream, 0U);
   }
 
@@ -56,11 +54,7 @@ class RepairTest : public ::testing::Test {
   }
 
   void trim(std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_shard(0);
-    request.mutable_trim()->set_before_offset(before);
-    const auto answer = cluster.call(*leader(), request);
+    const auto answer = cluster.call(*leader(), trim_request(stream, 0, before));
     ASSERT_TRUE(answer && answer->response.has_trim());
   }
 
@@ -91,6 +85,30 @@ class RepairTest : public ::testing::Test {
     return leader().has_value() &&
            std::ranges::all_of(applied, [](const auto& each) { return each.second.size() == 1; });
   }
+  bool settle() {
+    return cluster.wait([&] { return settled(); });
+  }
+  bool fill_and_settle(int count) {
+    fill(count);
+    return settle();
+  }
+  // Keeps 20 of 120 records, and waits until every node has removed the start of its log.
+  bool fill_and_clean() {
+    fill(120);
+    trim(100);
+    return cluster.wait([&] {
+      for (std::size_t i = 0; i < cluster.size(); ++i) {
+        if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
+      }
+      return settled();
+    });
+  }
+  // Starts node `i`, which must find one log to repair, and waits until it has caught up.
+  void start_and_repair(std::size_t i) {
+    ASSERT_TRUE(cluster.start(i)) << cluster.node(i).error;
+    EXPECT_EQ(cluster.node(i).report.repairing, 1U);
+    ASSERT_TRUE(settle());
+  }
   std::string segment(std::size_t i, const std::string& group, bool last) {
     std::string found;
     for (const auto& file : cluster.cell(i).disk->files()) {
@@ -101,15 +119,6 @@ class RepairTest : public ::testing::Test {
       if (found.empty() || last) found = file.path;
     }
     return found;
-  }
-  // Waits until no running node has the entry after `index`.
-  bool wait_until_cleaned(Index index) {
-    return cluster.wait([&] {
-      for (std::size_t i = 0; i < cluster.size(); ++i) {
-        if (cluster.up(i) && cluster.status_of(i, kGroup).log_first <= index.next()) return false;
-      }
-      return true;
-    });
   }
   // Corrupts a batch. It must be followed by others, or it would pass for a torn write. Searches
   // only for the end of its text, because matching its many leading zeros is slow.
@@ -128,9 +137,8 @@ class RepairTest : public ::testing::Test {
   // Everything that was appended from `next` on, read from node `i`.
   void expect_all(std::size_t i, int next = 0) {
     while (next < appended) {
-      auto request = read_request(stream, 0, static_cast<std::uint64_t>(next));
-      request.mutable_read()->set_bytes_max(1 << 20);
-      const auto answer = cluster.call(i, request);
+      const auto answer =
+          cluster.call(i, read_request(stream, 0, static_cast<std::uint64_t>(next)));
       ASSERT_TRUE(answer && answer->response.has_read())
           << "node " << i << " at " << next << ": "
           << (answer ? answer->response.failure().message() : "no answer");

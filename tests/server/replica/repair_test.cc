@@ -27,7 +27,6 @@
 #include "raft/messages.h"
 #include "raft/output.h"
 #include "server/replica/replica.h"
-#include "server/service/call.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/manual_env.h"
@@ -39,42 +38,34 @@ namespace lignum::server {
 namespace {
 
 using testing::append_request;
-using testing::create_request;
 using testing::make_batch;
 using testing::read_request;
 using testing::SimCluster;
 
 using testing::kGroup;
-using testing::kSegment;
 using testing::RepairTest;
 
 TEST_F(RepairTest, RepairsCorruptionFoundAtStartup) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   cluster.kill(victim);
   // Corrupt the active segment and delete a sealed one.
   corrupt_record(victim, 57);
   cluster.cell(victim).disk->erase(segment(victim, "1", false));
-  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   EXPECT_TRUE(reported(victim, "the log is intact"));
-  fill(5);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(5));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
   // The repair survives a restart.
-  ASSERT_TRUE(cluster.stop(victim));
-  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.restart(victim));
   EXPECT_EQ(cluster.node(victim).report.halted, 0U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim);
 }
 
 // Fails each read of the repair, or of the following start, once.
 TEST_F(RepairTest, TransientReadErrorDoesNotBlockRepair) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   bool struck = true;
   bool again = false;
@@ -85,7 +76,7 @@ TEST_F(RepairTest, TransientReadErrorDoesNotBlockRepair) {
     ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
     jepsen::SimDisk& disk = *cluster.cell(victim).disk;
     disk.fail({.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/"});
-    ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+    ASSERT_TRUE(settle());
     struck = disk.faults_injected() > 0;
     again = again || reported(victim, "group 1 is halted");
     disk.clear_faults();
@@ -98,8 +89,7 @@ TEST_F(RepairTest, TransientReadErrorDoesNotBlockRepair) {
 
 // The failed read hides the corruption, which the next attempt finds.
 TEST_F(RepairTest, RepairsCorruptLogAfterTransientReadError) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   bool again = false;
   for (std::uint64_t nth = 1; nth < 20; ++nth) {
@@ -109,7 +99,7 @@ TEST_F(RepairTest, RepairsCorruptLogAfterTransientReadError) {
     cluster.cell(victim).disk->fail(
         {.op = jepsen::DiskOp::kRead, .nth = nth, .path_part = "groups/1/"});
     ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-    ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+    ASSERT_TRUE(settle());
     again = again || reported(victim, "injected fault");
     cluster.cell(victim).disk->clear_faults();
     expect_all(victim);
@@ -118,51 +108,42 @@ TEST_F(RepairTest, RepairsCorruptLogAfterTransientReadError) {
 }
 
 TEST_F(RepairTest, CorruptReplicasRepairEachOtherWithoutLeader) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   for (std::size_t i = 0; i < 3; ++i) corrupt_record(i, 53 + static_cast<int>(i));
   for (std::size_t i = 0; i < 3; ++i) {
     ASSERT_TRUE(cluster.start(i)) << cluster.node(i).error;
     EXPECT_EQ(cluster.node(i).report.repairing, 1U);
   }
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
-  fill(3);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
+  ASSERT_TRUE(fill_and_settle(3));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 TEST_F(RepairTest, RepairsCorruptionFoundByRead) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   // So that it reads from its disk.
-  ASSERT_TRUE(cluster.stop(victim));
-  ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(cluster.restart(victim));
+  ASSERT_TRUE(settle());
   corrupt_record(victim, 4);
   const Replica* const before = replica(victim);
   const auto status = cluster.call(victim, read_request(stream, 0, 4));
-  ASSERT_TRUE(status && status->response.has_failure());
-  EXPECT_EQ(static_cast<Errc>(status->response.failure().code()), Errc::kCorrupt);
+  ASSERT_EQ(testing::code_of(status), Errc::kCorrupt);
   ASSERT_TRUE(cluster.wait([&] { return replica(victim) != nullptr && settled(); }));
   EXPECT_NE(replica(victim), before);
   expect_all(victim);
-  fill(3);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(3));
   expect_all(victim);
 }
 
 // Otherwise a late reply to the previous replica could allow a stale read.
 TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   std::vector<std::uint64_t> ids;
   cluster.on_deliver([&](const net::PeerMessage& message) {
-    const auto* const received = std::get_if<raft::Message>(&message.body);
-    const auto* const read =
-        received ? std::get_if<raft::ReadIndexRequest>(&received->body) : nullptr;
+    const auto* const read = testing::raft_body<raft::ReadIndexRequest>(message);
     if (read != nullptr && message.from() == cluster.cell(victim).self) ids.push_back(read->id);
     return true;
   });
@@ -185,8 +166,7 @@ TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
 
 // Otherwise both logs would write their segment list to the same file.
 TEST_F(RepairTest, ReopensLogOnlyAfterPreallocationFinishes) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t victim = (*leader() + 1) % 3;
   testing::ManualWorld& world = cluster.node(victim).world;
   world.hold_preparations(true);
@@ -200,7 +180,7 @@ TEST_F(RepairTest, ReopensLogOnlyAfterPreallocationFinishes) {
   EXPECT_EQ(replica(victim), nullptr);
   const std::size_t before = cluster.cell(victim).disk->calls().size();
   world.hold_preparations(false);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim);
   // The segment was created but never written.
   std::vector<jepsen::DiskCall> calls = cluster.cell(victim).disk->calls();
@@ -215,14 +195,13 @@ TEST_F(RepairTest, ReopensLogOnlyAfterPreallocationFinishes) {
 }
 
 TEST_F(RepairTest, ScrubberFindsUnreadCorruption) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
                                 .pass_interval = 500 * kMillisecond};
   ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   const Replica* const before = replica(victim);
   cluster.advance(2 * kSecond);
   EXPECT_EQ(replica(victim), before);
@@ -233,17 +212,15 @@ TEST_F(RepairTest, ScrubberFindsUnreadCorruption) {
 }
 
 TEST_F(RepairTest, ScrubberResumesItsPassAfterARestartAndThenBeginsAnother) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   // A chunk is one record, so a pass takes about two minutes.
   cluster.cell(victim).scrub = {.chunk_bytes = 4000, .chunk_interval = 2 * kSecond};
   ASSERT_TRUE(cluster.start(victim));
   cluster.advance(70 * kSecond);
-  ASSERT_TRUE(cluster.stop(victim));
-  ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(cluster.restart(victim));
+  ASSERT_TRUE(settle());
   const Replica* const before = replica(victim);
   corrupt_record(victim, 4);
   // A pass from the start would reach this record within 20 seconds.
@@ -256,15 +233,14 @@ TEST_F(RepairTest, ScrubberResumesItsPassAfterARestartAndThenBeginsAnother) {
 }
 
 TEST_F(RepairTest, CorruptScrubPositionHidesNoCorruption) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   cluster.cell(victim).scrub = {.chunk_bytes = 4000};
   cluster.cell(victim).disk->put("snapshots/1/scrub-position",
                                  std::vector<std::byte>(8, std::byte{0xff}));
   ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   const Replica* const before = replica(victim);
   corrupt_record(victim, 20);
   ASSERT_TRUE(cluster.wait(
@@ -272,8 +248,7 @@ TEST_F(RepairTest, CorruptScrubPositionHidesNoCorruption) {
 }
 
 TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = *leader();
   const std::size_t away = (victim + 1) % 3;
   cluster.kill(away);
@@ -281,7 +256,7 @@ TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
   // Corrupt a record that the lagging follower needs.
   corrupt_record(victim, 70);
   ASSERT_TRUE(cluster.start(away));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_TRUE(reported(victim, "the log is intact") || !reported(victim, "group 1 halted"));
   for (std::size_t i = 0; i < 3; ++i) {
     if (i != victim) expect_all(i);
@@ -290,8 +265,7 @@ TEST_F(RepairTest, RepairsLeaderThatCannotReadItsLog) {
 
 // Nothing is corrupt, so reopening the log finds it intact.
 TEST_F(RepairTest, LeaderRejoinsAfterTransientReadError) {
-  fill(3);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(3));
   const std::size_t away = (*leader() + 1) % 3;
   cluster.kill(away);
   fill(60);
@@ -311,19 +285,17 @@ TEST_F(RepairTest, LeaderRejoinsAfterTransientReadError) {
   ASSERT_TRUE(cluster.start(away));
   ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 1 halted: "); }));
   cluster.cell(victim).disk->clear_faults();
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 // Only a leader could supply the end of the log, and none can be elected without this replica. It
 // must retry reading its own log.
 TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t victim = (*leader() + 1) % 3;
   cluster.kill((victim + 1) % 3);
-  fill(1);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(1));
   jepsen::SimDisk& disk = *cluster.cell(victim).disk;
   const std::string path = segment(victim, "1", true);
   const std::vector<std::byte> bytes = disk.contents(path);
@@ -340,7 +312,7 @@ TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
   cluster.advance(10 * kSecond);
   EXPECT_EQ(replica(victim), nullptr);
   disk.clear_faults();
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   fill(3);
   expect_all(victim);
 }
@@ -348,14 +320,13 @@ TEST_F(RepairTest, RecoversFromTransientErrorWithoutLeader) {
 // A failed read is retried. A persistent failure counts as corruption and is repaired from other
 // replicas.
 TEST_F(RepairTest, ScrubberFindsPersistentReadError) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
                                 .pass_interval = 500 * kMillisecond};
   ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   const Replica* const before = replica(victim);
   jepsen::SimDisk& disk = *cluster.cell(victim).disk;
   const jepsen::DiskFault bad_position{.op = jepsen::DiskOp::kRead,
@@ -371,28 +342,21 @@ TEST_F(RepairTest, ScrubberFindsPersistentReadError) {
   disk.fail(bad_position);
   ASSERT_TRUE(cluster.wait([&] { return replica(victim) != before; }));
   disk.clear_faults();
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim);
 }
 
 // Its files are deleted, and would occupy disk space for as long as they are open.
 TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
-  ASSERT_TRUE(cluster.stop(victim));
-  ASSERT_TRUE(cluster.start(victim));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(cluster.restart(victim));
+  ASSERT_TRUE(settle());
   const jepsen::SimDisk& disk = *cluster.cell(victim).disk;
   for (const char* const group : {"0", "1"}) {
     SCOPED_TRACE(group);
     const bool metadata = group[0] == '0';
-    const auto sits_there = [&] {
-      for (Replica* each : cluster.node(victim).host().replicas()) {
-        if (each->group() == (metadata ? kMetaGroup : kGroup)) return each;
-      }
-      return static_cast<Replica*>(nullptr);
-    };
+    const auto sits_there = [&] { return cluster.replica(victim, metadata ? kMetaGroup : kGroup); };
     Replica* const before = sits_there();
     if (metadata) {
       before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
@@ -412,8 +376,7 @@ TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
 }
 
 TEST_F(RepairTest, RepairsMetadataBeforeServing) {
-  fill(10);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(10));
   const std::size_t victim = (*leader() + 1) % 3;
   ASSERT_TRUE(cluster.stop(victim));
   const std::string path = segment(victim, "0", true);
@@ -421,14 +384,13 @@ TEST_F(RepairTest, RepairsMetadataBeforeServing) {
   EXPECT_FALSE(cluster.start(victim));
   EXPECT_EQ(cluster.node(victim).error, "");
   ASSERT_TRUE(cluster.wait([&] { return reported(victim, "group 0: the log is intact"); }));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim);
 }
 
 // Only a leader can supply the lost end of a log. Until then the replica does not vote.
 TEST_F(RepairTest, LogWithLostEndWaitsForLeader) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t behind = (leads + 2) % 3;
@@ -446,15 +408,14 @@ TEST_F(RepairTest, LogWithLostEndWaitsForLeader) {
   EXPECT_TRUE(reported(victim, "stays halted: the extent of the log from entry"));
   // The old leader still has the entries.
   ASSERT_TRUE(cluster.start(leads));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 // The zeroed segment looks as if it was never flushed, and no checkpoint covers the entries that
 // this replica acknowledged but has not applied.
 TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   cluster.cell(victim).scrub = {.chunk_interval = 50 * kMillisecond,
@@ -473,15 +434,14 @@ TEST_F(RepairTest, ReplicaWithZeroedSegmentWaitsForLeader) {
   EXPECT_EQ(replica(victim), nullptr);
   ASSERT_TRUE(cluster.start((victim + 1) % 3));
   ASSERT_TRUE(cluster.start((victim + 2) % 3));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_GE(replica(victim)->raft_log().durable(), had);
   expect_all(victim);
 }
 
 // It may have been replaced by a leader with a longer log.
 TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t other = (leads + 2) % 3;
@@ -507,7 +467,7 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
   EXPECT_EQ(cluster.status_of(leads, kGroup).role, raft::Role::kLeader);
   EXPECT_EQ(received, 0);
   cluster.heal();
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_GT(received, 0);
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
@@ -516,62 +476,47 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
 // All other replicas have trimmed and cleaned the corrupt entries, so the replica is rebuilt from
 // their state and retained log.
 TEST_F(RepairTest, RebuildsFromSnapshotIfEntriesWereCleaned) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   const Index had = cluster.status_of(victim, kGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(100);
-  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
   corrupt_record(victim, 40);
-  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
-  fill(5);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(5));
   const auto status = cluster.call(victim, read_request(stream, 0, 40));
-  ASSERT_TRUE(status && status->response.has_failure());
-  EXPECT_EQ(static_cast<Errc>(status->response.failure().code()), Errc::kTrimmed);
+  ASSERT_EQ(testing::code_of(status), Errc::kTrimmed);
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
   // The repair survives a restart.
-  ASSERT_TRUE(cluster.stop(victim));
-  ASSERT_TRUE(cluster.start(victim));
+  ASSERT_TRUE(cluster.restart(victim));
   EXPECT_EQ(cluster.node(victim).report.halted, 0U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim, 100);
 }
 
 // The end of the log is lost too, and the leader's log begins after it.
 TEST_F(RepairTest, RebuildsFromSnapshotIfLostEndWasCleaned) {
-  fill(60);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
   const Index had = cluster.status_of(victim, kGroup).log_last;
   cluster.kill(victim);
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   fill(60);
   trim(100);
-  ASSERT_TRUE(wait_until_cleaned(had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_TRUE(reported(victim, "the leader no longer has log entry"));
-  fill(5);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(5));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
 }
 
 // The log is intact, but the state that precedes it is lost: both checkpoint and snapshot file.
 TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
-  fill(120);
-  trim(100);
-  ASSERT_TRUE(cluster.wait([&] {
-    for (std::size_t i = 0; i < cluster.size(); ++i) {
-      if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
-    }
-    return settled();
-  }));
+  ASSERT_TRUE(fill_and_clean());
   const std::size_t victim = (*leader() + 1) % 3;
   int lost = 0;
   const auto lose_state = [&] {
@@ -587,10 +532,9 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   lose_state();
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   EXPECT_EQ(cluster.node(victim).report.halted, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_TRUE(reported(victim, "the local state does not reach the log"));
-  fill(5);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(5));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
   // If no member supplies a state, the replica reports it and continues when one does.
   cluster.cut_off(victim);
@@ -600,21 +544,14 @@ TEST_F(RepairTest, AStateThatIsLostIsFetchedFromAnotherMember) {
   EXPECT_EQ(replica(victim), nullptr);
   EXPECT_TRUE(reported(victim, "no other member has supplied a snapshot file"));
   cluster.heal();
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   expect_all(victim, 100);
 }
 
 // Power failed before a received snapshot file was renamed, and the log is corrupt. The file stays
 // usable although the segments do not line up with it.
 TEST_F(RepairTest, KeepsUnrenamedSnapshotFileDuringRepair) {
-  fill(120);
-  trim(100);
-  ASSERT_TRUE(cluster.wait([&] {
-    for (std::size_t i = 0; i < cluster.size(); ++i) {
-      if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
-    }
-    return settled();
-  }));
+  ASSERT_TRUE(fill_and_clean());
   const std::size_t victim = (*leader() + 1) % 3;
   cluster.kill(victim);
   *cluster.cell(victim).store = storage::MemoryStateStore();
@@ -628,9 +565,7 @@ TEST_F(RepairTest, KeepsUnrenamedSnapshotFileDuringRepair) {
   ASSERT_FALSE(newest.empty());
   disk.put("snapshots/1/snapshot.part", newest);
   corrupt_record(victim, 110);
-  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   EXPECT_TRUE(reported(victim, "kept the fully received snapshot file"));
   EXPECT_FALSE(reported(victim, "the local state does not reach the log"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i, 100);
@@ -679,8 +614,7 @@ TEST(GrownGroupRepairTest, FoundingNodeRepairsFromLaterMembers) {
 // Entries that an isolated leader appended were never committed, and the other replicas have
 // different entries at those indexes. They cannot be repaired, and are not needed.
 TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   const std::size_t victim = *leader();
   cluster.cut_off(victim);
   const auto alone = [&](int number) {
@@ -693,12 +627,9 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
   ASSERT_GE(cluster.status_of(victim, kGroup).log_last, Index(before.value() + 3));
   cluster.kill(victim);
   cluster.heal();
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
   corruption(victim, fmt::format("{:08}-", 1));
-  ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
-  EXPECT_EQ(cluster.node(victim).report.repairing, 1U);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
@@ -706,14 +637,11 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
 // As in figure 8 of the Raft paper, one member has an uncommitted entry with a higher term than the
 // committed entries at and after its index. The repair copies it, and cannot continue from there.
 TEST_F(RepairTest, RebuildsAfterCopyingUncommittedEntryOfHigherTerm) {
-  fill(3);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(3));
   const std::size_t victim = *leader();
   const Index common = cluster.status_of(victim, kGroup).log_last;
   cluster.on_deliver([](const net::PeerMessage& message) {
-    const auto* const raft = std::get_if<raft::Message>(&message.body);
-    return raft == nullptr || message.group != kGroup ||
-           !std::holds_alternative<raft::AppendEntries>(raft->body);
+    return message.group != kGroup || testing::raft_body<raft::AppendEntries>(message) == nullptr;
   });
   for (int i = 0; i < 3; ++i) {
     auto request = append_request(stream, 0);
@@ -733,8 +661,7 @@ TEST_F(RepairTest, RebuildsAfterCopyingUncommittedEntryOfHigherTerm) {
   cluster.kill(stale);
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
   ASSERT_TRUE(cluster.start(victim));
-  fill(20);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(20));
 
   cluster.kill(victim);
   cluster.kill(other);
@@ -743,15 +670,14 @@ TEST_F(RepairTest, RebuildsAfterCopyingUncommittedEntryOfHigherTerm) {
   ASSERT_TRUE(cluster.start(victim));
   ASSERT_TRUE(cluster.wait([&] { return reported(victim, "no other member has log entries"); }));
   ASSERT_TRUE(cluster.start(other));
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(settle());
   EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
   for (std::size_t i = 0; i < 3; ++i) expect_all(i);
 }
 
 // No replica has an intact copy, so the logs stay unchanged and the error is reported.
 TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
-  fill(30);
-  ASSERT_TRUE(cluster.wait([&] { return settled(); }));
+  ASSERT_TRUE(fill_and_settle(30));
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
   for (std::size_t i = 0; i < 3; ++i) corrupt_record(i, 25);
   for (std::size_t i = 0; i < 3; ++i) ASSERT_TRUE(cluster.start(i));

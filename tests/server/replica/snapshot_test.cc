@@ -35,7 +35,6 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/format/record_batch.h"
-#include "storage/format/record_batch_builder.h"
 #include "storage/log/segment.h"
 #include "storage/log/space_ledger.h"
 #include "storage/node/snapshot_file.h"
@@ -74,9 +73,7 @@ class SnapshotScenario {
     ASSERT_TRUE(made.has_value());
     stream = *made;
     if (more_shards > 0) {
-      wire::Request more = create_request("more");
-      more.mutable_create_stream()->set_shards(more_shards);
-      ASSERT_TRUE(cluster.make_stream(more, kData));
+      ASSERT_TRUE(cluster.make_stream(create_request("more", more_shards), kData));
     }
     // The snapshot goes to a follower; the other one may take over.
     leader = *cluster.leader(kData);
@@ -107,21 +104,13 @@ class SnapshotScenario {
     }
   }
   void trim(std::uint32_t shard, std::uint64_t before) {
-    wire::Request request;
-    request.mutable_trim()->set_stream(stream);
-    request.mutable_trim()->set_shard(shard);
-    request.mutable_trim()->set_before_offset(before);
-    const auto answer = cluster.call(*cluster.leader(kData), request);
+    const auto answer =
+        cluster.call(*cluster.leader(kData), testing::trim_request(stream, shard, before));
     ASSERT_TRUE(answer && answer->response.has_trim());
   }
   // Waits until every running replica has cleaned the entry after `had`.
   void let_clean(Index had) {
-    ASSERT_TRUE(cluster.wait([&] {
-      for (std::size_t i = 0; i < cluster.size(); ++i) {
-        if (cluster.up(i) && cluster.status_of(i, kData).log_first <= had.next()) return false;
-      }
-      return true;
-    })) << "the log was not cleaned";
+    ASSERT_TRUE(cluster.wait_until_cleaned(kData, had)) << "the log was not cleaned";
   }
   // Kills `away` and cleans the entries that it would need.
   void prepare() {
@@ -146,6 +135,7 @@ class SnapshotScenario {
     return std::ranges::count_if(cluster.node(away).world.reports,
                                  [&](const std::string& line) { return line.contains(text); });
   }
+  Replica* replica(std::size_t node) { return cluster.replica(node, kData); }
   bool converged(GroupId group) {
     const auto leads = cluster.leader(group);
     if (!leads) return false;
@@ -219,19 +209,15 @@ TEST(SnapshotTest, AppendTimesContinueAfterInstalledSnapshot) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   SimCluster& cluster = trial.cluster;
-  const auto replica_of = [&cluster](std::size_t node) {
-    const auto replicas = cluster.node(node).host().replicas();
-    return *std::ranges::find(replicas, kData, &Replica::group);
-  };
   ASSERT_TRUE(cluster.start(trial.away));
   cluster.node(trial.away).world.now.wall -= kHour;
   ASSERT_TRUE(cluster.wait([&] { return trial.converged(kData); }));
-  const WallTime before = replica_of(trial.away)->closed_time();
+  const WallTime before = trial.replica(trial.away)->closed_time();
 
-  ASSERT_TRUE(replica_of(trial.leader)->transfer_leadership(cluster.cell(trial.away).self));
+  ASSERT_TRUE(trial.replica(trial.leader)->transfer_leadership(cluster.cell(trial.away).self));
   ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) == trial.away; }));
   ASSERT_TRUE(trial.append(0, 10));
-  EXPECT_GT(replica_of(trial.away)->closed_time(), before);
+  EXPECT_GT(trial.replica(trial.away)->closed_time(), before);
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
 }
 
@@ -250,8 +236,7 @@ TEST(SnapshotTest, StuckDiskClearsAfterReceiverIsRemoved) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(trial.prepare());
   const std::size_t left = 3 - trial.leader - trial.away;
-  const auto replicas = trial.cluster.node(trial.leader).host().replicas();
-  Replica& replica = **std::ranges::find(replicas, kData, &Replica::group);
+  Replica& replica = *trial.replica(trial.leader);
   const auto change = [&](std::size_t node, raft::MemberRole role) {
     const raft::MemberChange one{.replica = trial.cluster.cell(node).self, .role = role};
     return replica.change_membership({&one, 1}).has_value();
@@ -352,13 +337,6 @@ TEST(SnapshotTest, DiskStallsDoNotRestartTransfer) {
   }
 }
 
-Replica* replica_of(SnapshotScenario& trial, std::size_t node) {
-  for (Replica* each : trial.cluster.node(node).host().replicas()) {
-    if (each->group() == kData) return each;
-  }
-  return nullptr;
-}
-
 // The leader fails after three chunks of a transfer, and the other follower completes it.
 struct FailoverScenario : SnapshotScenario {
   void transfer() {
@@ -396,7 +374,7 @@ void advance_snapshot_file(SnapshotScenario& trial) {
   trial.cluster.advance(30 * kSecond);
   ASSERT_TRUE(trial.append(0, 100));
   trial.leader = *trial.cluster.leader(kData);
-  replica_of(trial, trial.leader)->checkpoint();
+  trial.replica(trial.leader)->checkpoint();
   trial.cluster.advance(kSecond);
 }
 
@@ -454,8 +432,7 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
 
   // The replica's state still lists the freed records, so a lookup by time must not skip them.
   // Their times are unknown here, which leaves the lookup to the leader.
-  wire::Request lookup;
-  lookup.mutable_offsets()->set_stream(trial.stream);
+  wire::Request lookup = testing::offsets_request(trial.stream);
   lookup.mutable_offsets()->set_at_us(1);
   EXPECT_EQ(testing::code_of(trial.cluster.call(trial.away, lookup)), Errc::kNotLeader);
 
@@ -467,9 +444,9 @@ TEST(SnapshotTest, ReturningFollowerNeedsNoRoomForBothLogs) {
   trial.cluster.on_deliver(nullptr);
   ASSERT_TRUE(trial.cluster.wait([&] { return trial.converged(kData); }));
   ASSERT_TRUE(trial.cluster.wait([&] {
-    if (replica_of(trial, trial.away)->admitting()) return true;
+    if (trial.replica(trial.away)->admitting()) return true;
     const std::size_t leader = trial.cluster.leader(kData).value_or(trial.leader);
-    (void)replica_of(trial, leader)->transfer_leadership(trial.cluster.cell(trial.away).self);
+    (void)trial.replica(leader)->transfer_leadership(trial.cluster.cell(trial.away).self);
     return false;
   }));
   ASSERT_FALSE(stale->has_value());
@@ -525,8 +502,7 @@ struct CompactionScenario : SnapshotScenario {
   static constexpr std::uint64_t kKeys = 40;
 
   void create_table() {
-    wire::Request create = create_request("table");
-    create.mutable_create_stream()->set_shards(1);
+    wire::Request create = create_request("table", 1);
     net::encode_config(
         net::ConfigChanges{{"cleanup.policy", "compact"}, {"segment.bytes", "20000"}},
         *create.mutable_create_stream()->mutable_config());
@@ -541,17 +517,14 @@ struct CompactionScenario : SnapshotScenario {
   }
   bool put(const std::string& key, std::size_t bytes = 9000) {
     const std::vector<std::byte> value(bytes);
-    BatchBuilder builder;
-    EXPECT_TRUE(
-        builder.add({.key = std::as_bytes(std::span(key)), .value = Bytes(value), .headers = {}}));
-    const auto answer = cluster.call(*cluster.leader(kData), append_request(table, 0),
-                                     builder.build(std::nullopt, Codec::kNone).value());
+    const auto answer =
+        cluster.call(*cluster.leader(kData), append_request(table, 0),
+                     testing::make_keyed_batch(std::as_bytes(std::span(key)), value));
     return answer && answer->response.has_append();
   }
   // Lifts the default minimum lag of an hour, and waits until the compaction has ended.
   bool compact() {
-    wire::Request change;
-    change.mutable_change_stream()->set_name("table");
+    wire::Request change = testing::change_request("table");
     net::encode_config(net::ConfigChanges{{"min.compaction.lag.ms", "0"}},
                        *change.mutable_change_stream()->mutable_config());
     return cluster.call(*cluster.leader(kMetaGroup), change) && cluster.wait([&] {
@@ -564,10 +537,8 @@ struct CompactionScenario : SnapshotScenario {
     const ShardKey shard{.stream = StreamId(table), .shard = {}};
     std::uint64_t count = 0;
     for (Offset at; at < Offset(kKeys); at = at + 1) {
-      const auto plan =
-          replica_of(*this, node)
-              ->log()
-              .read_shard(shard, {.from = at, .below = at + 1, .bytes_max = kSegment});
+      const auto plan = replica(node)->log().read_shard(
+          shard, {.from = at, .below = at + 1, .bytes_max = kSegment});
       if (const auto batches = plan->run()) count += batches->size();
     }
     return count;
@@ -597,8 +568,7 @@ TEST(SnapshotTest, CompactionDuringATransferLosesNoKey) {
     if (std::holds_alternative<net::SnapshotFileChunk>(message.body)) cluster.cut_off(trial.away);
     return true;
   });
-  ASSERT_TRUE(
-      cluster.wait([&] { return replica_of(trial, trial.away)->snapshots_installed() > 0; }));
+  ASSERT_TRUE(cluster.wait([&] { return trial.replica(trial.away)->snapshots_installed() > 0; }));
   ASSERT_LE(cluster.status_of(trial.away, kData).applied, before_compaction);
   EXPECT_EQ(trial.originals(trial.away), CompactionScenario::kKeys);
 
@@ -898,10 +868,10 @@ void wait_to_install(SnapshotScenario& trial) {
 TEST(SnapshotTest, ReplicaHaltedDuringInstallIsRepaired) {
   SnapshotScenario trial;
   ASSERT_NO_FATAL_FAILURE(wait_to_install(trial));
-  Replica* const before = replica_of(trial, trial.away);
+  Replica* const before = trial.replica(trial.away);
   before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
   trial.cluster.node(trial.away).world.hold_flushes(false);
-  ASSERT_TRUE(trial.cluster.wait([&] { return replica_of(trial, trial.away) != before; }));
+  ASSERT_TRUE(trial.cluster.wait([&] { return trial.replica(trial.away) != before; }));
   ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   EXPECT_TRUE(trial.cluster.stop(trial.away));
 }
@@ -913,12 +883,7 @@ TEST(SnapshotTest, LeaderAwaitingMetadataSnapshotStepsDown) {
   SimCluster& cluster = trial.cluster;
   const std::size_t meta = *cluster.leader(kMetaGroup);
   const std::size_t old = (meta + 1) % 3;
-  ASSERT_TRUE(cluster.wait([&] {
-    const std::size_t leader = *cluster.leader(kData);
-    if (leader == old) return true;
-    (void)replica_of(trial, leader)->transfer_leadership(cluster.cell(old).self);
-    return false;
-  }));
+  ASSERT_TRUE(cluster.make_leader(kData, old));
   ASSERT_TRUE(trial.append(0, 100));
   bool offered = false;
   cluster.on_deliver([&](net::PeerMessage& message) {
@@ -955,11 +920,11 @@ TEST(SnapshotTest, ResourceExhaustionDuringInstallIsNotFatal) {
     SCOPED_TRACE(jepsen::disk_op_name(op));
     SnapshotScenario trial;
     ASSERT_NO_FATAL_FAILURE(wait_to_install(trial));
-    Replica* const before = replica_of(trial, trial.away);
+    Replica* const before = trial.replica(trial.away);
     jepsen::SimDisk& disk = *trial.cluster.cell(trial.away).disk;
     disk.fail({.op = op, .error = error, .path_part = "groups/1/"});
     trial.cluster.node(trial.away).world.hold_flushes(false);
-    ASSERT_TRUE(trial.cluster.wait([&] { return replica_of(trial, trial.away) != before; }));
+    ASSERT_TRUE(trial.cluster.wait([&] { return trial.replica(trial.away) != before; }));
     EXPECT_EQ(disk.faults_injected(), 1U);
     ASSERT_NO_FATAL_FAILURE(trial.expect_equal());
   }

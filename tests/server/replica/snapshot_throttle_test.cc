@@ -15,7 +15,6 @@
 
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
-#include "net/proto/client.pb.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/server/batches.h"
@@ -90,11 +89,7 @@ class SharedSnapshotRate : public ::testing::Test {
                        testing::make_batch(1, std::nullopt, std::string(9000, '.')));
       ASSERT_TRUE(answer && answer->response.has_append());
     }
-    wire::Request trim;
-    trim.mutable_trim()->set_stream(stream);
-    trim.mutable_trim()->set_shard(0);
-    trim.mutable_trim()->set_before_offset(70);
-    const auto answer = cluster.call(leader, trim);
+    const auto answer = cluster.call(leader, testing::trim_request(stream, 0, 70));
     ASSERT_TRUE(answer && answer->response.has_trim());
     ASSERT_TRUE(
         cluster.wait([&] { return cluster.status_of(leader, kShared).log_first > had.next(); }));

@@ -3,16 +3,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <variant>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/peer_message.h"
-#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -21,7 +18,6 @@
 #include "server/base/env.h"
 #include "server/group/data/data_group.h"
 #include "server/group/router.h"
-#include "server/replica/replica.h"
 #include "server/service/call.h"
 #include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
@@ -34,7 +30,6 @@ namespace {
 using ::testing::AllOf;
 using testing::append_request;
 using testing::ClusterTest;
-using testing::code_of;
 using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
@@ -42,16 +37,13 @@ using testing::kData;
 using testing::kElection;
 using testing::make_batch;
 using testing::Pending;
-using testing::read_request;
-using testing::SimCluster;
 
 // Its heartbeats continue, so the followers would not notice.
 TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.node(old).world.hold_flushes(true);
-  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending lost = send_append(old);
   cluster.advance(3 * kElection);
   ASSERT_NE(cluster.leader(kData), old);
   ASSERT_TRUE(append(2));
@@ -80,14 +72,11 @@ TEST_F(ClusterTest, LeaderWithStuckDiskTransfersLeadership) {
 
 // The data group's log has no pending write, but the node no longer applies metadata.
 TEST_F(ClusterTest, DiskStuckInOneGroupEndsLeadershipOfOthers) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.node(old).world.hold_flushes(true);
   // Allocating a block of producer IDs writes only to the metadata group.
-  wire::Request init;
-  init.mutable_init_producer();
-  const auto answer = cluster.call(*cluster.leader(kMetaGroup), init);
+  const auto answer = cluster.call(*cluster.leader(kMetaGroup), testing::init_producer_request());
   EXPECT_TRUE(!answer || answer->response.has_init_producer() || answer->response.has_failure());
   cluster.advance(6 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
@@ -97,16 +86,14 @@ TEST_F(ClusterTest, DiskStuckInOneGroupEndsLeadershipOfOthers) {
 }
 
 TEST_F(ClusterTest, LeaderWithStuckDiskStepsDownIfTransferFails) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.on_deliver([](const net::PeerMessage& message) {
-    const auto* const raft = std::get_if<raft::Message>(&message.body);
-    return raft == nullptr || !std::holds_alternative<raft::TimeoutNow>(raft->body);
+    return testing::raft_body<raft::TimeoutNow>(message) == nullptr;
   });
   cluster.node(old).world.hold_flushes(true);
   const Term term = cluster.status_of(old, kData).term;
-  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending lost = send_append(old);
   cluster.advance(3 * kElection);
   EXPECT_EQ(cluster.leader(kData), old);
   // Two attempts, then a timeout of up to two elections.
@@ -133,11 +120,10 @@ INSTANTIATE_TEST_SUITE_P(Disks, UnreadableLog, ::testing::Values("ReadsHang", "R
                          [](const auto& each) { return each.param; });
 
 TEST_P(UnreadableLog, ANewLeaderStepsDown) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   cluster.cut_off(old);
-  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending lost = send_append(old);
   cluster.advance(kMillisecond);
   // What was in memory is gone, and of these two only the longer log can win.
   for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
@@ -161,10 +147,8 @@ TEST_F(ClusterTest, LeaderWithoutMetadataTransfersLeadership) {
   cluster.tick_hosts();
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
-  const auto replicas = cluster.node(old).host().replicas();
   cluster.node(old).world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
-  (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
-      ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  cluster.replica(old, kMetaGroup)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
   cluster.advance(2 * kElection);
   EXPECT_EQ(cluster.leader(kData), old);
   cluster.advance(8 * kElection);
@@ -183,8 +167,7 @@ class FiveNodes : public ClusterTest {
 
 // The leader is established, and then needs two lagging followers for its quorum.
 TEST_F(FiveNodes, LeaderWithUnreadableLogStepsDownWhenNeeded) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   cluster.kill(3);
   cluster.kill(4);
   ASSERT_TRUE(append(1));
@@ -198,7 +181,7 @@ TEST_F(FiveNodes, LeaderWithUnreadableLogStepsDownWhenNeeded) {
   cluster.node(old).world.hold_reads(true);
   ASSERT_TRUE(cluster.start(3) && cluster.start(4));
   cluster.kill((old + 1) % 3);
-  const Pending lost = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending lost = send_append(old);
   cluster.advance(20 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
@@ -210,13 +193,12 @@ TEST_F(FiveNodes, LeaderWithUnreadableLogStepsDownWhenNeeded) {
 // The last preallocation failed and the next one hangs. The disk status is stale, and no flush is
 // in progress to reveal the hang.
 TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t old = *cluster.leader(kData);
   jepsen::SimDisk& disk = *cluster.cell(old).disk;
   disk.set_capacity(disk.used_bytes());
   const auto refused = [&] {
-    const Pending answer = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+    const Pending answer = send_append(old);
     cluster.advance(100 * kMillisecond);
     return answer->has_value() && (*answer)->response.has_failure() &&
            static_cast<Errc>((*answer)->response.failure().code()) == Errc::kNoSpace;
@@ -235,8 +217,7 @@ TEST_F(ClusterTest, ALeaderWhoseFullDiskGetsStuckStepsDown) {
 }
 
 TEST_F(ClusterTest, AReplicaWhoseDiskIsStuckDoesNotCampaign) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t follower = (*cluster.leader(kData) + 1) % 3;
   cluster.node(follower).world.hold_flushes(true);
   ASSERT_TRUE(append(1));
@@ -253,8 +234,7 @@ TEST_F(ClusterTest, AReplicaWhoseDiskIsStuckDoesNotCampaign) {
 
 // Preallocation takes longer than the timeout, but reports progress after each chunk.
 TEST_F(ClusterTest, ALargeSegmentOnASlowDiskKeepsItsLeader) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   const Term term = cluster.status_of(leader, kData).term;
   cluster.node(leader).world.slow(Pool::kPrepare, 300 * kMillisecond);
@@ -268,13 +248,12 @@ TEST_F(ClusterTest, ALargeSegmentOnASlowDiskKeepsItsLeader) {
 }
 
 TEST_F(ClusterTest, ASlowDiskKeepsItsLeader) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   const Term term = cluster.status_of(leader, kData).term;
   for (int i = 0; i < 50; ++i) {
     cluster.node(leader).world.hold_flushes(true);
-    const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
+    const Pending slow = send_append(leader);
     cluster.advance(300 * kMillisecond);
     cluster.node(leader).world.hold_flushes(false);
     cluster.advance(kMillisecond);
@@ -286,12 +265,11 @@ TEST_F(ClusterTest, ASlowDiskKeepsItsLeader) {
 
 // If no node is healthier, a leader change would only add disruption.
 TEST_F(ClusterTest, WhenAllDisksAreStuckTheLeaderStays) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t leader = *cluster.leader(kData);
   const Term term = cluster.status_of(leader, kData).term;
   for (std::size_t i = 0; i < 3; ++i) cluster.node(i).world.hold_flushes(true);
-  const Pending slow = cluster.node(leader).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending slow = send_append(leader);
   cluster.advance(20 * kElection);
   EXPECT_EQ(cluster.leader(kData), leader);
   EXPECT_TRUE(cluster.leader(kMetaGroup).has_value());
@@ -308,7 +286,7 @@ TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
   ASSERT_TRUE(settle());
   const std::size_t old = *cluster.leader(kData);
   const Index before = leading_replica().core().last().index;
-  const Pending sent = cluster.node(old).send(append_request(stream, 0), make_batch(1, {}));
+  const Pending sent = send_append(old);
   for (int i = 0; i < 1000 && leading_replica().core().durable() == before; ++i) {
     cluster.advance(Duration(100));
   }
@@ -317,9 +295,7 @@ TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
   // The sync marker alone has no effect. The next write does, here in the metadata group.
   cluster.advance(kElection);
   ASSERT_EQ(cluster.leader(kData), old);
-  wire::Request init;
-  init.mutable_init_producer();
-  (void)cluster.call(*cluster.leader(kMetaGroup), init);
+  (void)cluster.call(*cluster.leader(kMetaGroup), testing::init_producer_request());
   cluster.advance(20 * kElection);
   ASSERT_TRUE(cluster.leader(kData).has_value());
   EXPECT_NE(cluster.leader(kData), old);
@@ -329,8 +305,7 @@ TEST_F(ClusterTest, DiskStuckInSyncMarkerEndsLeadership) {
 
 // Everything is committed, and one node lacks old metadata entries.
 TEST_F(ClusterTest, MetadataLeaderWithUnreadableLogStepsDown) {
-  serve();
-  ASSERT_TRUE(settle());
+  ASSERT_TRUE(serve_and_settle());
   const std::size_t late = *cluster.leader(kData);
   const std::size_t old = (late + 1) % 3;
   cluster.kill(late);
@@ -339,14 +314,7 @@ TEST_F(ClusterTest, MetadataLeaderWithUnreadableLogStepsDown) {
   // What was in memory is gone.
   cluster.kill(old);
   ASSERT_TRUE(cluster.start(old));
-  ASSERT_TRUE(cluster.wait([&] {
-    const auto leader = cluster.leader(kMetaGroup);
-    if (!leader || leader == old) return leader.has_value();
-    const auto replicas = cluster.node(*leader).host().replicas();
-    (void)(*std::ranges::find(replicas, kMetaGroup, &Replica::group))
-        ->transfer_leadership(cluster.cell(old).self);
-    return false;
-  }));
+  ASSERT_TRUE(cluster.make_leader(kMetaGroup, old));
   cluster.advance(kElection);
   cluster.node(old).world.hold_reads(true);
   ASSERT_TRUE(cluster.start(late));
@@ -366,10 +334,8 @@ TEST_F(ClusterTest, LeaderWithoutMetadataVotesForSuccessor) {
   const std::size_t old = *cluster.leader(kData);
   const std::size_t next = (old + 1) % 3;
   cluster.kill((old + 2) % 3);
-  const auto replicas = cluster.node(old).host().replicas();
   cluster.node(old).world.slow(Pool::kBackground, Duration(std::int64_t{1} << 40U));
-  (*std::ranges::find(replicas, kMetaGroup, &Replica::group))
-      ->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  cluster.replica(old, kMetaGroup)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
   cluster.advance(16 * kElection);
   EXPECT_EQ(cluster.leader(kData), next);
   cluster.node(old).world.slow(Pool::kBackground, Duration::zero());

@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
-#include <variant>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/peer/fitness_report.h"
@@ -14,8 +13,8 @@
 #include "raft/base/types.h"
 #include "raft/messages.h"
 #include "server/replica/node_fitness.h"
-#include "tests/server/batches.h"
 #include "tests/server/cluster_fixture.h"
+#include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server {
@@ -49,13 +48,9 @@ class UnfitLeader : public testing::ClusterTest {
       fitness(each).inject(view);
     }
   }
-  testing::Pending send_to_first() {
-    return cluster.node(first).send(testing::append_request(stream, 0), testing::make_batch(1, {}));
-  }
   void drop_transfers() {
     cluster.on_deliver([this](const net::PeerMessage& message) {
-      const auto* const sent = std::get_if<raft::Message>(&message.body);
-      if (sent == nullptr || !std::holds_alternative<raft::TimeoutNow>(sent->body)) return true;
+      if (testing::raft_body<raft::TimeoutNow>(message) == nullptr) return true;
       if (message.group == kData) ++transfers;
       return false;
     });
@@ -98,7 +93,7 @@ TEST_F(UnfitLeader, AFullDiskEndsLeadership) {
 TEST_F(UnfitLeader, ASlowDiskEndsLeadership) {
   for (int i = 0; i < 40; ++i) {
     cluster.node(first).world.hold_flushes(true);
-    (void)send_to_first();
+    (void)send_append(first);
     cluster.advance(370 * kMillisecond);
     cluster.node(first).world.hold_flushes(false);
     cluster.run();
@@ -109,7 +104,7 @@ TEST_F(UnfitLeader, ASlowDiskEndsLeadership) {
 
 TEST_F(UnfitLeader, AStuckDiskDoesNotKeepTheReadsThatWaitForIt) {
   cluster.node(first).world.hold_flushes(true);
-  (void)send_to_first();
+  (void)send_append(first);
   cluster.advance(100 * kMillisecond);
   auto read = testing::read_request(stream, 0, 0);
   read.mutable_read()->set_linearizable(true);
@@ -175,7 +170,7 @@ TEST_F(UnfitLeader, AnUnfitFollowerCampaignsLaterButCanWin) {
 
 TEST_F(UnfitLeader, ADeposedLeaderAnswersPendingAppends) {
   cluster.cut_off(first);
-  const testing::Pending pending = send_to_first();
+  const testing::Pending pending = send_append(first);
   cluster.advance(3 * testing::kElection + kSecond);
   ASSERT_TRUE(pending->has_value());
   EXPECT_EQ(testing::code_of(*pending), Errc::kUnknownOutcome);

@@ -364,8 +364,7 @@ class Access : public testing::NodeTest {
 
 TEST_F(Access, LimitsUserToThousandProducerIdsPerSecond) {
   prepare();
-  wire::Request request;
-  request.mutable_init_producer();
+  const wire::Request request = testing::init_producer_request();
   const Caller writer = logged_in("writer", "key of writer");
   int granted = 0;
   while (granted < 2000 && !node->call_as(writer, request)->response.has_failure()) ++granted;
@@ -449,8 +448,7 @@ TEST_F(Access, PermissionsCanBeRevokedOnFullDisk) {
   prepare();
   make_streams();
   fill_disk(true);
-  wire::Request request;
-  request.mutable_describe_stream()->set_name("app");
+  const wire::Request request = testing::describe_request("app");
   const Caller reader = logged_in("reader", "key of reader");
   EXPECT_FALSE(is_refused(node->call_as(reader, request)));
   change(encode_remove_user("reader"));

@@ -117,9 +117,8 @@ class BalancerClusterTest : public ::testing::Test {
   }
   // From now on, four shards in group 1 take 2.5 MiB/s together.
   void load_group_one() {
-    wire::Request request = testing::create_request("app");
-    request.mutable_create_stream()->set_shards(32);
-    const wire::StreamInfo stream = ask(request).create_stream().stream();
+    const wire::StreamInfo stream =
+        ask(testing::create_request("app", 32)).create_stream().stream();
     for (const wire::ShardPlacement& shard : stream.shards()) {
       if (GroupId(shard.group()) != kOne || busy.size() == 4) continue;
       busy.push_back({.stream = StreamId(stream.id()), .shard = ShardNumber(shard.shard())});

@@ -232,9 +232,7 @@ TEST_F(BulkTest, AWatchWaitsForAChangeOfItsOwnStreams) {
   EXPECT_EQ(reply.changed(0).shard(), 1U);
   EXPECT_EQ(wall_time(reply.closed_time_us()), time);
 
-  wire::Request removal;
-  removal.mutable_delete_stream()->set_name("app");
-  removal.mutable_delete_stream()->set_now(true);
+  const wire::Request removal = testing::delete_now_request("app");
   const wire::Request again = watch(time);
   node->call(removal);
   EXPECT_EQ(reply_of(node->call(again)).changed_size(), 2);

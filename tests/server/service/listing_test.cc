@@ -43,9 +43,7 @@ class Listing : public testing::NodeTest {
     return std::string(244, 'n') + std::to_string(10'000 + number);
   }
   void make(const std::string& name, std::uint32_t shards) {
-    wire::Request request = create_request(name);
-    request.mutable_create_stream()->set_shards(shards);
-    const auto answer = node->call(request);
+    const auto answer = node->call(create_request(name, shards));
     ASSERT_TRUE(answer && answer->response.has_create_stream());
     names.insert(name);
   }
@@ -172,8 +170,7 @@ TEST_F(Listing, ListsEachStreamOnceWhileMetadataChanges) {
 TEST_F(Listing, StreamDescriptionFitsDespiteLongErrors) {
   start();
   make("wide", 1024);
-  wire::Request request;
-  request.mutable_describe_stream()->set_name("wide");
+  const wire::Request request = testing::describe_request("wide");
   const auto sound = node->call(request);
   ASSERT_EQ(sound->response.describe_stream().shards_size(), 1024);
   EXPECT_LT(sound->response.ByteSizeLong(), kHeaderBytesMax / 2);

@@ -37,7 +37,6 @@ namespace {
 
 using testing::append_request;
 using testing::code_of;
-using ::testing::Contains;
 using testing::create_request;
 using ::testing::HasSubstr;
 using testing::make_batch;
@@ -76,11 +75,7 @@ TEST_F(NodeTest, RangeErrorsIncludeBounds) {
   const auto above = node->call(read_request(stream, 0, 6));
   EXPECT_EQ(code_of(above), Errc::kOffsetOutOfRange);
   EXPECT_EQ(above->response.failure().next_offset(), 5U);
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(stream);
-  trim.mutable_trim()->set_shard(0);
-  trim.mutable_trim()->set_before_offset(4);
-  const auto trimmed = node->call(trim);
+  const auto trimmed = node->call(testing::trim_request(stream, 0, 4));
   ASSERT_TRUE(trimmed && trimmed->response.has_trim());
   EXPECT_EQ(trimmed->response.trim().start_offset(), 4U);
   const auto below = node->call(read_request(stream, 0, 1));
@@ -126,8 +121,7 @@ TEST_F(NodeTest, RejectionWaitsForConflictingEntryToCommit) {
 TEST_F(NodeTest, DuplicateWaitsForOriginalAndSurvivesRestart) {
   start();
   const auto stream = create("app");
-  wire::Request init;
-  init.mutable_init_producer();
+  const wire::Request init = testing::init_producer_request();
   const auto producer = node->call(init);
   ASSERT_TRUE(producer && producer->response.has_init_producer());
   const ProducerInfo producer_info{
@@ -219,9 +213,8 @@ TEST_F(NodeTest, AHaltedGroupLeavesTheOthersServing) {
   const std::uint32_t sound = group_of(stream, 0) == GroupId(1) ? 1 : 0;
   EXPECT_TRUE(append(stream, sound, 1)->response.has_append());
   EXPECT_EQ(code_of(append(stream, 1 - sound, 1)), Errc::kHalted);
-  wire::Request describe;
-  describe.mutable_describe_stream()->set_name(
-      node->host().router().table()->find(StreamId(stream))->name);
+  const wire::Request describe =
+      testing::describe_request(node->host().router().table()->find(StreamId(stream))->name);
   const auto described = node->call(describe);
   ASSERT_TRUE(described && described->response.has_describe_stream());
   EXPECT_THAT(described->response.describe_stream()
@@ -292,15 +285,11 @@ TEST_F(NodeTest, CreateIsIdempotentAndDeleteIsPermanent) {
   const auto again = node->call(create_request("app"));
   EXPECT_TRUE(again->response.create_stream().existed());
   EXPECT_EQ(again->response.create_stream().stream().id(), first);
-  auto other = create_request("app");
-  other.mutable_create_stream()->set_shards(7);
-  EXPECT_EQ(code_of(node->call(other)), Errc::kAlreadyExists);
+  EXPECT_EQ(code_of(node->call(create_request("app", 7))), Errc::kAlreadyExists);
   EXPECT_EQ(code_of(node->call(create_request("../etc"))), Errc::kInvalidArgument);
   EXPECT_EQ(code_of(node->call(create_request("-x"))), Errc::kInvalidArgument);
   append(first, 0, 1);
-  wire::Request remove;
-  remove.mutable_delete_stream()->set_name("app");
-  remove.mutable_delete_stream()->set_now(true);
+  const wire::Request remove = testing::delete_now_request("app");
   EXPECT_EQ(node->call(remove)->response.delete_stream().id(), first);
   EXPECT_EQ(code_of(node->call(remove)), Errc::kNotFound);
   EXPECT_EQ(code_of(append(first, 0, 1)), Errc::kNotFound);
@@ -323,8 +312,7 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
     on_group([&](DataGroup& data) { ms = data.state().find(shard)->retention_ms; });
     return ms;
   };
-  wire::Request change;
-  change.mutable_change_stream()->set_name("app");
+  wire::Request change = testing::change_request("app");
   change.mutable_change_stream()->set_retention_ms(5000);
   change.mutable_change_stream()->set_now(true);
   const auto changed = node->call(change);
@@ -375,10 +363,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
           Pool::kFlush, [] { return Result<void>(); }, [&again](const Result<void>&) { again(); });
     };
     again();
-    wire::Request remove;
-    remove.mutable_delete_stream()->set_name("app");
-    remove.mutable_delete_stream()->set_now(true);
-    const auto removed = node->call(remove);
+    const auto removed = node->call(testing::delete_now_request("app"));
     ASSERT_TRUE(removed && removed->response.has_delete_stream());
     EXPECT_EQ(answered, kAppends);
     for (const std::uint32_t number : {0U, 1U}) {

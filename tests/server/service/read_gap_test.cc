@@ -5,21 +5,16 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
-#include <map>
-#include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/group/host/data_directory.h"
-#include "server/group/host/host_context.h"
-#include "storage/io/file.h"
 #include "tests/server/batches.h"
 #include "tests/server/memory_log.h"
+#include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
 namespace lignum::server {
@@ -29,30 +24,16 @@ using testing::append_request;
 using testing::code_of;
 using testing::create_request;
 using testing::make_batch;
-using testing::MemoryDisk;
 using testing::MemoryLog;
 using testing::read_request;
-using testing::SimNode;
 
-class ReadGapTest : public ::testing::Test {
+class ReadGapTest : public testing::NodeTest {
  protected:
   void SetUp() override {
     cell.groups = 1;
-    cell.logs.make = [this](storage::Directory&, const MakeLogRequest& request) -> Result<void> {
-      disks[request.group] = std::make_shared<MemoryDisk>();
-      return {};
-    };
-    cell.logs.open = [this](storage::Directory&,
-                            const OpenLogRequest& request) -> Result<OpenedLog> {
-      auto opened = std::make_unique<MemoryLog>(disks.at(request.group));
-      if (request.group == GroupId(1)) log = opened.get();
-      return OpenedLog{.log = std::move(opened), .warnings = {}};
-    };
-    node = std::make_unique<SimNode>(cell);
-    ASSERT_TRUE(node->start()) << node->error;
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(1);
-    stream = node->call(request)->response.create_stream().stream().id();
+    ASSERT_NO_FATAL_FAILURE(start());
+    log = logs.at(GroupId(1));
+    stream = create_stream(create_request("app", 1));
     for (int i = 0; i < 3; ++i) {
       const auto answer =
           node->call(append_request(stream, 0), make_batch(2, {}, std::to_string(i)));
@@ -67,10 +48,7 @@ class ReadGapTest : public ::testing::Test {
     return node->call(request);
   }
 
-  testing::Cell cell;
-  std::map<GroupId, std::shared_ptr<MemoryDisk>> disks;
   MemoryLog* log = nullptr;
-  std::unique_ptr<SimNode> node;
   std::uint64_t stream = 0;
 };
 

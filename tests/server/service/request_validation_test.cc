@@ -33,6 +33,7 @@ using testing::create_request;
 using ::testing::HasSubstr;
 using testing::make_batch;
 using ::testing::Not;
+using testing::offsets_request;
 
 constexpr auto kLowest = std::numeric_limits<std::int64_t>::min();
 constexpr auto kHighest = std::numeric_limits<std::int64_t>::max();
@@ -45,22 +46,14 @@ class RequestValidationTest : public testing::NodeTest {
     return answer->response.failure().message();
   }
   ProducerId new_producer() {
-    wire::Request init;
-    init.mutable_init_producer();
-    return ProducerId(node->call(init)->response.init_producer().producer_id());
+    return ProducerId(
+        node->call(testing::init_producer_request())->response.init_producer().producer_id());
   }
   std::optional<ServiceReply> first_batch(ProducerId id) {
     return append(stream, 0, 1, ProducerInfo{.id = id, .epoch = 0, .base_sequence = 0});
   }
   std::uint64_t next_offset() {
-    wire::Request offsets;
-    offsets.mutable_offsets()->set_stream(stream);
-    return node->call(offsets)->response.offsets().watermark();
-  }
-  // Stops cleanly, so that the next start loads a checkpoint and replays no log.
-  void restart() {
-    ASSERT_TRUE(node->stop());
-    restart_after_kill();
+    return node->call(offsets_request(stream))->response.offsets().watermark();
   }
 
   std::uint64_t stream = 0;
@@ -97,9 +90,8 @@ TEST_F(RequestValidationTest, ANegativeRetentionIsRefused) {
 TEST_F(RequestValidationTest, AShardCountOutOfBoundsIsRefused) {
   start();
   for (const std::uint32_t wrong : {0U, 1025U, std::numeric_limits<std::uint32_t>::max()}) {
-    auto request = create_request("app");
-    request.mutable_create_stream()->set_shards(wrong);
-    EXPECT_THAT(refusal(request), HasSubstr("shards = " + std::to_string(wrong)));
+    EXPECT_THAT(refusal(create_request("app", wrong)),
+                HasSubstr("shards = " + std::to_string(wrong)));
   }
 }
 
@@ -114,8 +106,7 @@ TEST_F(RequestValidationTest, RejectsInvalidNameBeforeLookup) {
   start();
   for (const std::string& wrong :
        {std::string("\x1b[2J"), std::string(250'000, 'x'), std::string("a b"), std::string()}) {
-    wire::Request request;
-    request.mutable_describe_stream()->set_name(wrong);
+    wire::Request request = testing::describe_request(wrong);
     EXPECT_THAT(refusal(request), AllOf(HasSubstr("stream name"), Not(HasSubstr("\x1b"))));
     request.mutable_delete_stream()->set_name(wrong);
     EXPECT_THAT(refusal(request), AllOf(HasSubstr("stream name"), Not(HasSubstr("\x1b"))));
@@ -140,9 +131,7 @@ TEST_F(RequestValidationTest, UnknownShardIsNotFound) {
   for (const std::uint32_t wrong : {2U, std::numeric_limits<std::uint32_t>::max()}) {
     EXPECT_EQ(code_of(append(stream, wrong, 1)), Errc::kNotFound);
     EXPECT_EQ(code_of(node->call(testing::read_request(stream, wrong, 0))), Errc::kNotFound);
-    wire::Request request;
-    request.mutable_offsets()->set_stream(stream);
-    request.mutable_offsets()->set_shard(wrong);
+    wire::Request request = offsets_request(stream, wrong);
     EXPECT_EQ(code_of(node->call(request)), Errc::kNotFound);
     request.mutable_trim()->set_stream(stream);
     request.mutable_trim()->set_shard(wrong);
@@ -174,8 +163,7 @@ TEST_F(RequestValidationTest, HandlesExtremeTimestamps) {
   stream = create("app");
   append(stream, 0, 5);
   for (const std::int64_t at : {kLowest, std::int64_t{-1}, kHighest}) {
-    wire::Request offsets;
-    offsets.mutable_offsets()->set_stream(stream);
+    wire::Request offsets = offsets_request(stream);
     offsets.mutable_offsets()->set_at_us(at);
     const auto answer = node->call(offsets);
     ASSERT_TRUE(answer && answer->response.has_offsets());
@@ -194,14 +182,10 @@ TEST_F(RequestValidationTest, TimeOfTrimmedRecordsHasNoOffset) {
   start();
   stream = create("app");
   append(stream, 0, 5);
-  wire::Request offsets;
-  offsets.mutable_offsets()->set_stream(stream);
+  wire::Request offsets = offsets_request(stream);
   offsets.mutable_offsets()->set_at_us(0);
   EXPECT_EQ(node->call(offsets)->response.offsets().offset(), 0U);
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(stream);
-  trim.mutable_trim()->set_before_offset(5);
-  ASSERT_EQ(node->call(trim)->response.trim().start_offset(), 5U);
+  ASSERT_EQ(node->call(testing::trim_request(stream, 0, 5))->response.trim().start_offset(), 5U);
   EXPECT_FALSE(node->call(offsets)->response.offsets().has_offset());
 }
 

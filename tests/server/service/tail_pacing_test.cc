@@ -11,7 +11,6 @@
 #include <span>
 #include <vector>
 
-#include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -235,10 +234,7 @@ TEST_F(TailPacingTest, HeldReadDoesNotReturnRecordsThatWereTrimmedMeanwhile) {
     ASSERT_FALSE(outcome);
     EXPECT_EQ(outcome.error().error.code(), Errc::kTrimmed);
   });
-  wire::Request trim;
-  trim.mutable_trim()->set_stream(shard.stream.value());
-  trim.mutable_trim()->set_before_offset(1);
-  ASSERT_TRUE(node->call(trim));
+  ASSERT_TRUE(node->call(testing::trim_request(shard.stream.value(), 0, 1)));
   node->world.advance(TailPacer::kCollectTime);
   EXPECT_EQ(other.replies, 1U);
 }

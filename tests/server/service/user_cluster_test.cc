@@ -55,9 +55,7 @@ class UserCluster : public testing::ClusterTest {
     return cluster.node(node).host().metadata().users()->contains(user);
   }
   ServiceReply ask(std::size_t node, const Caller& caller) {
-    wire::Request request;
-    request.mutable_describe_stream()->set_name("app");
-    return ask(node, caller, request);
+    return ask(node, caller, testing::describe_request("app"));
   }
   ServiceReply ask(std::size_t node, const Caller& caller, wire::Request request) {
     request.set_deadline_ms(3000);
