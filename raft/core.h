@@ -11,7 +11,7 @@
 // perform it. The same inputs produce the same outputs, which the simulator relies on.
 //
 // Source: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited as "thesis".
-// docs/raft.md maps its sections to the functions here and lists every deviation.
+// docs/internals/raft.md maps its sections to the functions here and lists every deviation.
 //
 // One addition is quorum-loss recovery (quorum_loss_recovery.h), in which an operator forces a new
 // configuration on a group that has lost its majority. Recoveries are numbered, and every message
@@ -41,7 +41,7 @@ struct InitialState {
   ReplicaId self;
   // Distinguishes this group from an earlier one with the same id.
   GroupIncarnation group;
-  // Its term is at least that of the last entry (docs/invariants.md, B9).
+  // Its term is at least that of the last entry (docs/internals/invariants.md, B9).
   HardState hard_state;
   // The entry before the first one in the log: index 0, or the end of the snapshot.
   LogId base;

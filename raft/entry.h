@@ -7,8 +7,8 @@
 // a running hash over all entries that is used to compare logs. The payload of a kBatch entry is a
 // Kafka record batch (version 2) with its base offset filled in; it is not parsed between batch
 // validation and the reader. The Raft core reads only the payloads of kMembership entries.
-// docs/log_format.md describes the on-disk format, and storage/format/frame_codec.h implements it.
-// Invariants such as F1 are listed in docs/invariants.md.
+// docs/internals/log_format.md describes the on-disk format, and storage/format/frame_codec.h
+// implements it. Invariants such as F1 are listed in docs/internals/invariants.md.
 
 #include <cstdint>
 #include <optional>

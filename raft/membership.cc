@@ -177,7 +177,8 @@ Result<Membership> leave_joint(const Membership& current) {
 
 namespace {
 
-// encode() and decode_membership() of raft/membership.h. docs/log_format.md describes the bytes.
+// encode() and decode_membership() of raft/membership.h. docs/internals/log_format.md describes the
+// bytes.
 
 constexpr std::uint32_t kMagic = 0x434C4C4C;  // "LLLC"
 constexpr std::uint8_t kVersion = 1;

@@ -84,8 +84,8 @@ Result<Membership> enter_joint(const Membership& current, std::span<const Member
 // Returns C_new for a joint configuration, or kInvalidArgument if `current` is not joint.
 Result<Membership> leave_joint(const Membership& current);
 
-// The payload of a kMembership entry (docs/log_format.md). Precondition: validate() succeeds
-// (CHECKed).
+// The payload of a kMembership entry (docs/internals/log_format.md). Precondition: validate()
+// succeeds (CHECKed).
 [[nodiscard]] Payload encode(const Membership& membership);
 // kUnsupported for a later version of the format, kCorrupt for all other bytes that encode() does
 // not produce. Checks sizes before it allocates.

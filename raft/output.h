@@ -105,7 +105,7 @@ struct Output {
   std::vector<Message> send_now;
   std::vector<ReadState> reads;
   // Set if the role, term or known leader changed. The host then discards what it remembers about
-  // uncommitted appends for its duplicate and sequence checks (docs/invariants.md, A2).
+  // uncommitted appends for its duplicate and sequence checks (docs/internals/invariants.md, A2).
   std::optional<RoleChange> role_change;
   // Set to the first index at which a leader's log conflicts with locally committed entries. The
   // host halts this replica and raises an alert. The core has already stopped, as after

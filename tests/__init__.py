@@ -1,1 +1,1 @@
-"""The Python tests and benchmarks. They are run from the repository root; see docs/testing.md."""
+"""The Python tests and benchmarks, run from the repository root (docs/internals/testing.md)."""

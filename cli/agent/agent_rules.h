@@ -1,7 +1,7 @@
 #pragma once
 
-// Keeps an agent's copy of its stream's ingest rules (docs/ingest-rules.md) current. The agent
-// sends native batches, which nodes never change, so it runs the rules itself.
+// Keeps an agent's copy of its stream's ingest rules (docs/guides/ingest-rules.md) current. The
+// agent sends native batches, which nodes never change, so it runs the rules itself.
 
 #include <chrono>
 #include <functional>

@@ -1,7 +1,7 @@
 #pragma once
 
 // Reads the YAML files that `logctl apply` applies, and writes those of `logctl export`
-// (docs/apply.md). Only the syntax is checked here; each kind checks its own members.
+// (docs/guides/apply.md). Only the syntax is checked here; each kind checks its own members.
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>

@@ -1,6 +1,7 @@
 #pragma once
 
-// Compares definitions with a cluster, and decides what `logctl apply` changes (docs/apply.md).
+// Compares definitions with a cluster, and decides what `logctl apply` changes
+// (docs/guides/apply.md).
 
 #include <span>
 #include <string>

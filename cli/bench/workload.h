@@ -74,10 +74,10 @@ struct Workload {
 inline constexpr std::size_t kInFlightMax = 65536;
 inline constexpr std::size_t kBenchRecordBytesMax = std::size_t{1} << 20;
 
-// The batching rules of the client library (ClientOptions, docs/client.md), which the benchmark's
-// own minimal client imitates. A batch is closed at kBenchBatchBytes. A partial batch is sent only
-// while fewer than kBenchEagerBatches are in flight. At most kBenchWindow batches per shard are in
-// flight.
+// The batching rules of the client library (ClientOptions, docs/guides/client.md), which the
+// benchmark's own minimal client imitates. A batch is closed at kBenchBatchBytes. A partial batch
+// is sent only while fewer than kBenchEagerBatches are in flight. At most kBenchWindow batches per
+// shard are in flight.
 inline constexpr std::size_t kBenchBatchBytes = std::size_t{256} << 10;
 inline constexpr std::size_t kBenchEagerBatches = 2;
 inline constexpr std::size_t kBenchWindow = 5;

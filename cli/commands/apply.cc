@@ -1,4 +1,5 @@
-// `logctl apply` and `logctl export`: keep the configuration of a cluster in files (docs/apply.md).
+// `logctl apply` and `logctl export`: keep the configuration of a cluster in files
+// (docs/guides/apply.md).
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,5 +1,5 @@
 // `logctl policies` and `logctl searches`. Flags become the JSON documents of
-// docs/http-reference.md, which the node validates.
+// docs/reference/http-api.md, which the node validates.
 
 #include "cli/commands/documents.h"
 

@@ -1,5 +1,5 @@
 // `logctl ingest-rules`: manages the rules that drop or edit records before they are stored, and
-// tries them on stored records (docs/ingest-rules.md).
+// tries them on stored records (docs/guides/ingest-rules.md).
 
 #include "net/ingest/ingest_rules.h"
 

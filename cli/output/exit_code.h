@@ -1,6 +1,6 @@
 #pragma once
 
-// The exit codes of logctl, as documented in docs/cli-reference.md and `logctl --help`.
+// The exit codes of logctl, as documented in docs/reference/logctl.md and `logctl --help`.
 
 #include <cstdint>
 #include <expected>

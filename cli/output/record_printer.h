@@ -122,7 +122,7 @@ using Highlighter = std::function<std::string(std::string_view text)>;
 //   verbose    every field on a line of its own
 //   cat        the message
 //   raw        the value's bytes, then a newline
-//   json       one object per line (see docs/cli-reference.md); json-pretty is indented
+//   json       one object per line (see docs/reference/logctl.md); json-pretty is indented
 //   logfmt     time=... level=... stream=... msg=... field=value
 //   template   as in kcat: %t stream %p shard %o offset %T append time (ms) %E event time (ms)
 //              %k key %s value %l level %h fields %n newline %% percent, \n \t \0

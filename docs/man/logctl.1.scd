@@ -544,7 +544,7 @@ _PATTERN_ is a name, or a prefix followed by an asterisk. Existing streams keep 
 # SAVED SEARCHES
 
 A search is visible to the users who may read all its streams, and runs with the permissions of the user who
-opens it. If several have the same _NAME_, write _OWNER/NAME_. See docs/sharing.md.
+opens it. If several have the same _NAME_, write _OWNER/NAME_. See docs/guides/sharing.md.
 
 *searches add* _NAME_ _STREAMS_ [_QUERY_] [*--owner* _USER_] [_FLAG_...]
 	Save a search. Needs feature level 2.

@@ -138,7 +138,7 @@ std::optional<std::uint32_t> CorruptionInjector::lose_file(std::uint32_t wanted,
   const auto node = take(wanted);
   if (!node) return node;
   auto files = files_of(cluster_.node(*node).data(), {"groups", "snapshots"});
-  // A group that has lost its manifest waits for an operator (docs/log_format.md).
+  // A group that has lost its manifest waits for an operator (docs/internals/log_format.md).
   std::erase_if(files, [](const fs::path& file) { return file.filename() == "manifest"; });
   if (!files.empty()) fs::remove(files[random.below(files.size())]);
   return node;

@@ -20,7 +20,7 @@
 // the cluster, with permissions and quotas.
 //
 // The idempotent producer and its window of five batches follow KIP-98. The batch format is Kafka's
-// record batch v2 (docs/log_format.md). See docs/client.md for a guide.
+// record batch v2 (docs/internals/log_format.md). See docs/guides/client.md for a guide.
 
 #include <chrono>
 #include <cstdint>
@@ -182,7 +182,8 @@ struct StreamOptions {
   std::optional<std::uint32_t> shards;
   std::optional<std::chrono::milliseconds> retention;  // negative: forever
   std::optional<std::int64_t> retention_bytes;         // -1: unlimited
-  // Topic settings by name (docs/kafka.md). They take precedence over the retention above.
+  // Topic settings by name (docs/reference/kafka.md). They take precedence over the retention
+  // above.
   std::map<std::string, std::string> config{};
   // The age from which records may be evicted, that is, deleted because a node is above its disk
   // limit (docs/operating/disk-limit.md). Negative: never, which is the default unless `for_logs`.
@@ -196,7 +197,7 @@ struct StreamOptions {
   // a stream that is not tiered stays so, whatever the defaults.
   std::optional<std::chrono::milliseconds> local_retention{};
   // Lets Loki, OTLP and Elasticsearch pushes avoid a shard that has lost its quorum, at the risk of
-  // a duplicate (docs/streams.md). It has no effect on this library's appends.
+  // a duplicate (docs/concepts/streams.md). It has no effect on this library's appends.
   std::optional<bool> divert_pushes{};
 };
 
@@ -205,7 +206,7 @@ struct StreamChanges {
   std::optional<std::chrono::milliseconds> retention;  // as in StreamOptions
   std::optional<std::int64_t> retention_bytes;
   std::optional<std::chrono::milliseconds> evict_after{};
-  // The new number of shards. Shards can be added, but not removed (docs/routing.md).
+  // The new number of shards. Shards can be added, but not removed (docs/internals/routing.md).
   std::optional<std::uint32_t> shards{};
   // The topic settings to change, as in StreamOptions. The others stay.
   std::map<std::string, std::string> config{};
@@ -215,7 +216,7 @@ struct StreamChanges {
   bool now = false;
 };
 
-// A deletion that waits, and that Client::undo_stream() can cancel (docs/streams.md).
+// A deletion that waits, and that Client::undo_stream() can cancel (docs/concepts/streams.md).
 struct PendingChange {
   // It takes effect at this time, or somewhat later.
   WallTime due{};
@@ -249,7 +250,7 @@ struct StreamDescription {
   std::optional<std::chrono::milliseconds> retention;
   std::optional<std::uint64_t> retention_bytes;
   WallTime created{};
-  // How far the compaction of a shard has come (docs/compaction.md).
+  // How far the compaction of a shard has come (docs/concepts/compaction.md).
   struct Compaction {
     // The first offset that is not compacted yet, and the size of the records from there on.
     Offset below;
@@ -306,7 +307,7 @@ struct StreamDescription {
   bool unreadable = false;
   // Set only by list_streams: the node could not confirm that its list is current.
   bool unconfirmed = false;
-  // The topic settings that Kafka clients have set, by name (docs/kafka.md).
+  // The topic settings that Kafka clients have set, by name (docs/reference/kafka.md).
   std::map<std::string, std::string> config{};
   // As in StreamOptions. Unset: records are never evicted.
   std::optional<std::chrono::milliseconds> evict_after{};
@@ -354,7 +355,7 @@ struct TailStart {
   bool by_event_time = false;
 };
 
-// The work that one node has done for a search (docs/cli.md, --stats).
+// The work that one node has done for a search (docs/guides/cli.md, --stats).
 struct SearchWork {
   NodeId node;
   std::uint64_t requests = 0;
@@ -467,7 +468,7 @@ class Tail {
   // after the last record returned by next(). Until next() is called, this is the start position.
   [[nodiscard]] virtual std::string cursor() const = 0;
   // Like cursor(), but small enough for a URL and cheap to compute, however many shards are read.
-  // Above 256 shards it is a position in append time, with weaker checks (docs/client.md).
+  // Above 256 shards it is a position in append time, with weaker checks (docs/guides/client.md).
   [[nodiscard]] virtual std::string short_cursor() const { return cursor(); }
   // May be called from any thread. Makes next() return End soon.
   virtual void stop() = 0;

@@ -276,7 +276,7 @@ void ConnectionCore::on_message(std::uint64_t generation, wire::Response respons
   overdue_since_.reset();
   on_bytes(generation, now);
   if (const auto final_error = failure_of(response); response.id() == 0 && final_error) {
-    // The node reports why it is closing the connection (docs/wire_protocol.md).
+    // The node reports why it is closing the connection (docs/internals/wire_protocol.md).
     lose(*final_error, now);
     return;
   }

@@ -126,7 +126,7 @@ class ConnectionCore {
   // With this many bytes of abandoned requests, those of the same account end with kOverloaded.
   static constexpr std::size_t kAbandonedBytesMax = std::size_t{4} << 20;
   // With this many outstanding requests the node is not pinged, because a server stops reading
-  // until it has replied to some (docs/wire_protocol.md).
+  // until it has replied to some (docs/internals/wire_protocol.md).
   static constexpr std::size_t kPingOutstandingMax = 4096;
   static constexpr Duration kInitialConnectTimeout = kSecond;
 

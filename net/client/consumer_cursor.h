@@ -1,7 +1,7 @@
 #pragma once
 
 // Keeps the position of a reader in the cluster, as the committed offsets of a consumer group, so
-// that the reader can continue on any machine (docs/client.md). A cursor is the text that
+// that the reader can continue on any machine (docs/guides/client.md). A cursor is the text that
 // Tail::cursor() returns.
 //
 //     lignum::ConsumerCursor saved(client, "alerts");

@@ -1,8 +1,8 @@
 #pragma once
 
-// Compiles ingest rules, which drop or edit records before they are stored (docs/ingest-rules.md).
-// The cluster metadata stores the rules as text. Nodes and agents compile them here, and run them
-// with a RuleRunner (rule_runner.h).
+// Compiles ingest rules, which drop or edit records before they are stored
+// (docs/guides/ingest-rules.md). The cluster metadata stores the rules as text. Nodes and agents
+// compile them here, and run them with a RuleRunner (rule_runner.h).
 
 #include <boost/json/fwd.hpp>
 #include <cstdint>

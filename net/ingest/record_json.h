@@ -1,7 +1,7 @@
 #pragma once
 
 // Converts records to and from JSON objects, for `logctl read -o json` and `logctl append
-// --records`. The schema is in docs/cli-reference.md.
+// --records`. The schema is in docs/reference/logctl.md.
 
 #include <boost/json/object.hpp>
 #include <cstddef>
@@ -16,8 +16,8 @@ namespace lignum::ingest {
 // Appends the record as one object, without white space.
 void append_json_record(const ReadRecord& record, std::string& out);
 
-// The same with the member `derived` (docs/http-reference.md), which lists the fields that queries
-// see. It is cut once it exceeds twice the size of the record by kDerivedSlackBytes.
+// The same with the member `derived` (docs/reference/http-api.md), which lists the fields that
+// queries see. It is cut once it exceeds twice the size of the record by kDerivedSlackBytes.
 inline constexpr std::size_t kDerivedSlackBytes = std::size_t{16} << 10;
 void append_json_record_with_derived(const ReadRecord& record, std::string& out);
 

@@ -1,8 +1,9 @@
 #pragma once
 
 // Encodes and decodes the messages that nodes send to each other: Raft RPCs, snapshot transfers and
-// log repair (net/proto/peer.proto, docs/wire_protocol.md). On the wire, a message is a fixed-size
-// prefix, a protobuf header and the raw payloads. The functions are pure and thread-safe.
+// log repair (net/proto/peer.proto, docs/internals/wire_protocol.md). On the wire, a message is a
+// fixed-size prefix, a protobuf header and the raw payloads. The functions are pure and
+// thread-safe.
 //
 // Encoding does not copy the payloads of entries. Decoding does not either: MessageReader copies a
 // payload only if it is a small part of a large buffer. Received messages are fully checked:

@@ -1,8 +1,8 @@
 #pragma once
 
 // The messages with which a replica repairs its corrupt Raft log from the logs of other replicas,
-// as plain values (docs/invariants.md, section I). The corrupt replica queries the other members of
-// its group in turn. A leader is needed only if the end of the corrupt log is unknown.
+// as plain values (docs/internals/invariants.md, section I). The corrupt replica queries the other
+// members of its group in turn. A leader is needed only if the end of the corrupt log is unknown.
 //
 //     corrupt replica                             any other member
 //       request (after, up to an entry) ----------->

@@ -89,7 +89,7 @@ void StallWatch::sample(ThreadState& state) {
   state.warned_at = now;
   options_.warn(fmt::format("{} stalled: one task has used {} ms of CPU time so far; {}",
                             state.name, used / kMillisecond,
-                            aborts ? "aborting" : "see docs/limits.md"));
+                            aborts ? "aborting" : "see docs/reference/limits.md"));
   // NOLINTNEXTLINE(misc-include-cleaner): POSIX declares it in <signal.h>
   if (aborts) pthread_kill(state.handle, SIGABRT);
 }

@@ -80,7 +80,8 @@ struct Call {
 // retry would fail the same way.
 [[nodiscard]] bool is_refusal(const Error& error);
 
-// True if the request may have been carried out in spite of this reply (docs/wire_protocol.md).
+// True if the request may have been carried out in spite of this reply
+// (docs/internals/wire_protocol.md).
 [[nodiscard]] bool may_have_been_applied(const Error& error);
 
 // Changes the error to kUnknownOutcome if the call is a mutation that may have been applied.

@@ -1,7 +1,7 @@
 #pragma once
 
 // The framing of Lignum's native protocol, used by clients and nodes. A message is a fixed prefix,
-// a protobuf header and a raw payload (docs/wire_protocol.md).
+// a protobuf header and a raw payload (docs/internals/wire_protocol.md).
 //
 //     magic u32 | version u8 | 0 0 0 | header length u32 | payload length u32 | CRC-32C u32
 //     header (protobuf: wire::Request or wire::Response)
@@ -26,8 +26,8 @@ class MessageLite;
 
 namespace lignum::net {
 
-// The version of the wire protocol (docs/wire_protocol.md). The client sends it in its hello (the
-// first message of a connection), and the server refuses other versions.
+// The version of the wire protocol (docs/internals/wire_protocol.md). The client sends it in its
+// hello (the first message of a connection), and the server refuses other versions.
 
 inline constexpr std::uint32_t kProtocolVersion = 1;
 

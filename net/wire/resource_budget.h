@@ -154,7 +154,7 @@ class Grant {
   mutable std::uint64_t ticket_ = 0;
 };
 
-// The pools of a node. docs/limits.md lists their sizes.
+// The pools of a node. docs/reference/limits.md lists their sizes.
 struct Budgets {
   // Bytes of requests and replies, including the data that they decompress and collect.
   Budget memory;

@@ -109,8 +109,8 @@ struct LogId {
   friend constexpr auto operator<=>(const LogId&, const LogId&) = default;
 };
 
-// A 128-bit XXH3 value of a hash chain, the running hash over a log's entries (docs/log_format.md).
-// Detects accidental corruption, not attacks.
+// A 128-bit XXH3 value of a hash chain, the running hash over a log's entries
+// (docs/internals/log_format.md). Detects accidental corruption, not attacks.
 struct Hash128 {
   std::uint64_t low = 0;
   std::uint64_t high = 0;

@@ -1,7 +1,7 @@
 #pragma once
 
 // Decides who may view and change the objects that have an owner: alerts, metrics from logs and
-// saved searches (docs/sharing.md).
+// saved searches (docs/guides/sharing.md).
 
 #include <google/protobuf/repeated_ptr_field.h>
 

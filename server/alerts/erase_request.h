@@ -10,8 +10,8 @@
 
 namespace lignum::server::alerts {
 
-// Returns the JSON of the reply, which docs/wire_protocol.md describes. Blocks. No error contains
-// the text.
+// Returns the JSON of the reply, which docs/internals/wire_protocol.md describes. Blocks. No error
+// contains the text.
 [[nodiscard]] Result<std::string> serve_erase_request(const RequestDeps& deps, const Call& call);
 
 }  // namespace lignum::server::alerts

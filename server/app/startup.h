@@ -114,7 +114,7 @@ inline constexpr Duration kTick = 200 * kMillisecond;
 [[nodiscard]] LoggingOptions logging_options(const Options& options);
 
 // Stalls are logged to `logging`, which must outlive the watch. They abort the process only if a
-// test has set LIGNUM_STALL_ABORT_MS (docs/testing.md).
+// test has set LIGNUM_STALL_ABORT_MS (docs/internals/testing.md).
 [[nodiscard]] net::StallWatchOptions stall_watch_options(Logging& logging);
 [[nodiscard]] net::StreamDefaults stream_defaults(const Options& options);
 // Resolves limits.disk for a file system of `capacity` bytes. A percentage is lowered if it would

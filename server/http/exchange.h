@@ -33,7 +33,7 @@ struct Reply {
 };
 
 // Returns the reply for an error: a JSON object with the message and the code, and the status
-// listed in docs/http-reference.md.
+// listed in docs/reference/http-api.md.
 [[nodiscard]] Reply reply_to(const Error& error);
 [[nodiscard]] unsigned status_of(const Error& error);
 // Returns the stable name of an error in JSON, such as "not_found".

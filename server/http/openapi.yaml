@@ -8,7 +8,7 @@ info:
   version: "1"
   description: |
     Appends, reads and counts log records, and administers the cluster. Every node serves all
-    streams. docs/http.md is the guide, and docs/http-reference.md has the detailed rules.
+    streams. docs/http.md is the guide, and docs/reference/http-api.md has the detailed rules.
 
     A cluster without users requires no credentials. Later versions may add members to responses,
     so ignore those that you do not know. What is marked *Unstable* exists for the web UI, and may
@@ -1680,7 +1680,7 @@ paths:
     post: &otlp
       tags: [Other protocols]
       summary: Append OpenTelemetry logs
-      description: docs/http-reference.md describes how they map to streams and records.
+      description: docs/reference/http-api.md describes how they map to streams and records.
       externalDocs:
         url: https://opentelemetry.io/docs/specs/otlp/#otlphttp
       responses:
@@ -1691,7 +1691,7 @@ paths:
     post: &loki_push
       tags: [Other protocols]
       summary: Append with Loki's protocol
-      description: docs/http-reference.md lists the differences from Loki.
+      description: docs/reference/http-api.md lists the differences from Loki.
       externalDocs:
         url: https://grafana.com/docs/loki/latest/reference/loki-http-api/#ingest-logs
       responses:
@@ -1702,7 +1702,7 @@ paths:
     get: &loki_read
       tags: [Other protocols]
       summary: Read with Loki's protocol
-      description: docs/loki.md lists the supported parameters.
+      description: docs/guides/loki.md lists the supported parameters.
       externalDocs:
         url: https://grafana.com/docs/loki/latest/reference/loki-http-api/
       responses:
@@ -1842,7 +1842,7 @@ components:
     Tenant:
       name: X-Scope-OrgID
       in: header
-      description: The tenant, as in Loki (docs/loki.md).
+      description: The tenant, as in Loki (docs/guides/loki.md).
       schema: {type: string}
 
   responses:
@@ -2167,7 +2167,7 @@ components:
         evict_after_ms: {type: [integer, "null"], format: int64}
         divert:
           type: [string, "null"]
-          description: Whether pushes may avoid a dead shard, `pushes` or `never` (docs/streams.md).
+          description: Whether pushes may avoid a dead shard, `pushes` or `never` (docs/concepts/streams.md).
 
     NewStream:
       type: object
@@ -2273,7 +2273,7 @@ components:
         producers: {type: integer, format: int64}
         tier: {$ref: "#/components/schemas/Tier"}
         compaction:
-          description: See docs/compaction.md.
+          description: See docs/concepts/compaction.md.
           type: object
           required: [compacted_below, removed_records, dirty_bytes]
           properties:
@@ -2543,7 +2543,7 @@ components:
         value: {type: string, description: "Text with a unit, such as `3d` or `20GiB`."}
 
     IngestRule:
-      description: See docs/ingest-rules.md.
+      description: See docs/guides/ingest-rules.md.
       type: object
       allOf: [{$ref: "#/components/schemas/Document"}]
       required: [streams]
@@ -2556,7 +2556,7 @@ components:
         drop: {type: boolean, description: Discards the matching records.}
 
     Search:
-      description: See docs/sharing.md.
+      description: See docs/guides/sharing.md.
       type: object
       allOf: [{$ref: "#/components/schemas/Document"}]
       required: [streams]
@@ -2817,7 +2817,7 @@ components:
         appended_records: {type: integer, format: int64}
         appended_bytes: {type: integer, format: int64}
         pools:
-          description: See docs/limits.md.
+          description: See docs/reference/limits.md.
           type: array
           items:
             type: object

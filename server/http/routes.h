@@ -21,8 +21,8 @@
 
 namespace lignum::server::http {
 
-// The handlers of the requests in docs/http-reference.md. Each is called on a worker thread and may
-// block.
+// The handlers of the requests in docs/reference/http-api.md. Each is called on a worker thread and
+// may block.
 //
 // A handler returns the reply, or nothing if it has streamed one (Exchange::begin). Errors are
 // converted to JSON (reply_to).

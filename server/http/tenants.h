@@ -1,6 +1,6 @@
 #pragma once
 
-// Applies Loki's tenant header, X-Scope-OrgID, to writes and reads (docs/loki.md#tenants).
+// Applies Loki's tenant header, X-Scope-OrgID, to writes and reads (docs/guides/loki.md#tenants).
 //
 // A tenant has no storage of its own: a write stores the tenant's name in a field of each record,
 // and a read filters on that field.

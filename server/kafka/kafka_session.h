@@ -30,7 +30,7 @@
 
 namespace lignum::server::kafka {
 
-// The server side of a Kafka connection (docs/kafka.md). See net::Session.
+// The server side of a Kafka connection (docs/reference/kafka.md). See net::Session.
 //
 // Replies are sent in request order. As in Kafka, a request starts once all earlier ones have been
 // answered. Only Produce requests overlap, so that their batches share disk flushes. A decoded

@@ -4,7 +4,7 @@
 //
 // The cost is the size of the pattern times the total length of the names, and one user can choose
 // both. Compiling and matching therefore run like a search: on a thread of the search pool, in a
-// slot of the user's account, and charged to the user's --search-cpu (docs/limits.md).
+// slot of the user's account, and charged to the user's --search-cpu (docs/reference/limits.md).
 
 #include <cstddef>
 #include <functional>

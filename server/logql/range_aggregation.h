@@ -140,7 +140,7 @@ class RangeSamples {
   // that the storage nodes evaluate. Fails with kInvalidArgument if the line ends up with an
   // __error__ label that the query does not handle, or if a limit is exceeded.
   [[nodiscard]] Result<void> add(const LokiQuery& lines, const ReadRecord& record);
-  // Encodes the samples, as docs/wire_protocol.md describes. The result is smaller than
+  // Encodes the samples, as docs/internals/wire_protocol.md describes. The result is smaller than
   // bytes(), and empty if there are none.
   [[nodiscard]] std::string state() const;
   // Adds the state() of the same aggregation and steps. Fails with kProtocol if it is malformed, or

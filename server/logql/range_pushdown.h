@@ -3,8 +3,8 @@
 // Lets the nodes run the stages of a LogQL query on their own records.
 //
 // A range aggregation (range_aggregation.h) travels in CountBy::stages and returns in
-// Counts::state, as docs/wire_protocol.md describes. A node returns the records that it does not
-// summarize. That includes a line that fails the query, so the handler reports the error.
+// Counts::state, as docs/internals/wire_protocol.md describes. A node returns the records that it
+// does not summarize. That includes a line that fails the query, so the handler reports the error.
 //
 // A log query travels in TailOptions::filter_stages. The nodes use it only to omit records, and the
 // handler runs the stages again on the others.

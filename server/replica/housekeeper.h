@@ -6,7 +6,7 @@
 // A snapshot file holds a group's whole state at one index, so that the state can be rebuilt if the
 // store is lost. Cleaning frees the log segments that neither readers nor such a rebuild need any
 // more. A snapshot is what a leader sends to a lagging follower: a snapshot file and the retained
-// log. Invariants such as D1 are listed in docs/invariants.md.
+// log. Invariants such as D1 are listed in docs/internals/invariants.md.
 
 #include <cstddef>
 #include <cstdint>

@@ -7,7 +7,7 @@
 // durable once a flush has written and synced it. An entry's append time is the timestamp that the
 // leader gives it; append times increase strictly within a group. A replica admits entries while it
 // leads and accepts proposals. A halted replica has stopped for good, for example on corruption,
-// while its node keeps running. Invariants such as A2 are listed in docs/invariants.md.
+// while its node keeps running. Invariants such as A2 are listed in docs/internals/invariants.md.
 
 #include <cstddef>
 #include <cstdint>

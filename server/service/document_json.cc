@@ -263,7 +263,7 @@ Result<Document> read_document(Document document, std::string_view text, WallTim
   boost::system::error_code error;
   json::value parsed = json::parse({text.data(), text.size()}, error);
   if (error || !parsed.is_object())
-    return invalid_document("expected a JSON object in UTF-8; see docs/http-reference.md");
+    return invalid_document("expected a JSON object in UTF-8; see docs/reference/http-api.md");
   json::object& members = parsed.get_object();
   const json::value* const name = members.if_contains("name");
   if (name != nullptr && *name != json::value(document.name())) {

@@ -1,7 +1,7 @@
 #pragma once
 
-// The ingest rules (docs/ingest-rules.md) that a node's HTTP and syslog inputs share: its compiled
-// copy of those in the cluster metadata, and their counters for the metrics.
+// The ingest rules (docs/guides/ingest-rules.md) that a node's HTTP and syslog inputs share: its
+// compiled copy of those in the cluster metadata, and their counters for the metrics.
 
 #include <chrono>
 #include <functional>

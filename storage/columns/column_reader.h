@@ -1,7 +1,7 @@
 #pragma once
 
-// Opens a column file (docs/column_format.md) and gives access to its parts. ColumnFile and
-// ColumnSearch are built on it.
+// Opens a column file (docs/internals/column_format.md) and gives access to its parts. ColumnFile
+// and ColumnSearch are built on it.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// The table of contents of a column file (docs/column_format.md):
+// The table of contents of a column file (docs/internals/column_format.md):
 //
 //     | header | metadata | zeros | body | metadata | header |
 //
@@ -30,7 +30,7 @@ namespace lignum::columns {
 // NOLINTNEXTLINE(performance-enum-size): a header may have any version.
 enum class FileVersion : std::uint32_t {
   k1 = 1,
-  // Since feature level 2. docs/column_format.md lists what it adds.
+  // Since feature level 2. docs/internals/column_format.md lists what it adds.
   k2 = 2,
 };
 [[nodiscard]] constexpr FileVersion file_version_at(FeatureLevel level) {

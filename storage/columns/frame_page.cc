@@ -26,7 +26,8 @@ using storage::FrameKind;
 using storage::Skip;
 using storage::SyncMarker;
 
-// The integer sequences of a page. docs/column_format.md lists what each one is relative to.
+// The integer sequences of a page. docs/internals/column_format.md lists what each one is relative
+// to.
 enum FrameField : std::uint8_t {
   // Of every frame.
   kFrameKind,

@@ -1,8 +1,8 @@
 #pragma once
 
 // Writes a search index: a column file that has the records of a segment, but not what else is
-// needed to restore its bytes (docs/column_format.md). It may lack batches; a search has to read
-// those from the segment.
+// needed to restore its bytes (docs/internals/column_format.md). It may lack batches; a search has
+// to read those from the segment.
 
 #include <cstddef>
 #include <functional>

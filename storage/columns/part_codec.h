@@ -2,7 +2,7 @@
 
 // Parts, the units in which a column file is compressed, checksummed and read, and the primitives
 // that they consist of. A region is a range of the file that holds parts back to back. See
-// docs/column_format.md.
+// docs/internals/column_format.md.
 
 #include <concepts>
 #include <cstddef>

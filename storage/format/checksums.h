@@ -27,8 +27,8 @@ inline constexpr std::size_t kCrcCombineBytesMin = std::size_t{8} << 10;
 // The group chain runs through all entries of a Raft group: two replicas with the same value at an
 // index hold the same bytes up to that index. The shard chain runs through the batches of one
 // shard. It survives a move to another group, and a client can verify it. The chains detect
-// accidents, not an attacker. Pure functions, safe from any thread. docs/log_format.md gives the
-// exact bytes.
+// accidents, not an attacker. Pure functions, safe from any thread. docs/internals/log_format.md
+// gives the exact bytes.
 
 // The chain and the batch's CRC cover the bytes of a record batch from here on. The bytes before
 // are changed by the server (offset, leader epoch) or follow from the rest (magic, CRC).

@@ -43,7 +43,7 @@ struct ReadRecord {
   std::optional<std::uint32_t> event_nanos = std::nullopt;
   // True if the value is null (a Kafka tombstone) rather than empty.
   bool null_value = false;
-  // What Lignum knew about the record's input (docs/log_format.md), or empty.
+  // What Lignum knew about the record's input (docs/internals/log_format.md), or empty.
   std::string_view origin = {};
 };
 

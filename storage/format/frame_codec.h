@@ -25,8 +25,8 @@
 
 namespace lignum::storage {
 
-// Constants of the segment format, which is described in docs/log_format.md. Everything is
-// little-endian.
+// Constants of the segment format, which is described in docs/internals/log_format.md. Everything
+// is little-endian.
 //
 // A segment file:
 //

@@ -14,7 +14,7 @@
 // bytes. A record consists of: length, attributes i8 = 0, timestamp delta, offset delta, key,
 // value, headers. Numbers are zigzag varints; a length of -1 means null. Lignum adds one
 // convention: the header "level" of a record is its log severity, and all its other headers are the
-// named fields that queries can filter by (docs/log_format.md).
+// named fields that queries can filter by (docs/internals/log_format.md).
 //
 // Everything here is pure and safe from any thread.
 
@@ -139,8 +139,8 @@ struct BatchSummary {
   std::size_t saved_bytes = 0;
 };
 
-// Validates a batch before the leader appends it to the log (docs/invariants.md, A6). The server
-// does not validate the records again. Allocates memory only to decompress.
+// Validates a batch before the leader appends it to the log (docs/internals/invariants.md, A6). The
+// server does not validate the records again. Allocates memory only to decompress.
 //
 // Checks lengths, magic, CRC, attributes, base offset 0, leader epoch -1, the producer fields, the
 // record count, offset deltas 0 .. n-1, and the structure and size of every record.

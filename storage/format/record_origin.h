@@ -10,7 +10,7 @@
 
 namespace lignum {
 
-// The decoded form of ReadRecord::origin (docs/log_format.md). It does not own its texts.
+// The decoded form of ReadRecord::origin (docs/internals/log_format.md). It does not own its texts.
 struct RecordOrigin {
   static constexpr char kJson = 'j';
   static constexpr char kLogfmt = 'l';

@@ -5,7 +5,7 @@
 // log, so the code that reads and searches a log works on it too.
 //
 // Its sidecar is a copy of its end, with everything but the records: a search reads it to decide
-// whether it needs the bundle. docs/log_format.md describes both.
+// whether it needs the bundle. docs/internals/log_format.md describes both.
 //
 // The functions here do no I/O, and any thread may call them.
 

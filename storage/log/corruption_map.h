@@ -7,9 +7,9 @@
 // its position in the file and in the chain, so an intact frame after a corrupt one is still
 // recognized. Entries between two known positions are missing, and the chain value at the second
 // position proves which entries belong there. LogRepair uses the map to restore them
-// (docs/invariants.md, section I); meanwhile the node uses the map to serve its intact entries to
-// other corrupt replicas. Unreadable blocks count as missing. After many consecutive unreadable
-// blocks, the scan skips ahead 1 MiB at a time.
+// (docs/internals/invariants.md, section I); meanwhile the node uses the map to serve its intact
+// entries to other corrupt replicas. Unreadable blocks count as missing. After many consecutive
+// unreadable blocks, the scan skips ahead 1 MiB at a time.
 //
 // In the active (newest) segment, a bad frame is a torn tail, a write that a crash interrupted, and
 // ends the log unless something proves that it was flushed. If there is such a proof but no intact

@@ -6,7 +6,7 @@
 // The log is a series of segment files: the newest is active and the others are sealed (read-only).
 // A trim deletes the records of a shard below some offset. Entries that are still needed are live,
 // and the others dead. The cleaner removes dead entries, which leaves holes in the range of
-// indexes. docs/log_format.md describes the format, and segmented_log.h the files.
+// indexes. docs/internals/log_format.md describes the format, and segmented_log.h the files.
 //
 // Only the replica that owns a log sees all of it. Every other class holds the part that it needs:
 //

@@ -35,9 +35,9 @@ namespace lignum::storage {
 
 struct SegmentCopy;
 
-// The log cleaner (docs/invariants.md, section E). Tracks which entries are live, deletes segments
-// that have none, and rewrites those that are less than half live or must be purged. While the node
-// is above its disk limit, it rewrites those that are less than 90% live.
+// The log cleaner (docs/internals/invariants.md, section E). Tracks which entries are live, deletes
+// segments that have none, and rewrites those that are less than half live or must be purged. While
+// the node is above its disk limit, it rewrites those that are less than 90% live.
 //
 // A rewrite takes seconds, and checkpoints and snapshot installations wait for a cleaning job. So
 // the copy is made by an idle job, and the next cleaning job only lists it in the manifest. If the

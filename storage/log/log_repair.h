@@ -1,10 +1,10 @@
 #pragma once
 
 // Repairs a corrupt log from its intact frames (entries on disk) and from entries that other
-// replicas still have (docs/invariants.md, section I). The caller, server/replica/repair, fetches
-// those entries. The hash chain, a running hash over the group's entries, proves that the fetched
-// entries are the right ones. A position (LogPosition) is an entry's term, index and append time,
-// with the hash chain after it. The manifest is the file that lists the log's segments.
+// replicas still have (docs/internals/invariants.md, section I). The caller, server/replica/repair,
+// fetches those entries. The hash chain, a running hash over the group's entries, proves that the
+// fetched entries are the right ones. A position (LogPosition) is an entry's term, index and append
+// time, with the hash chain after it. The manifest is the file that lists the log's segments.
 //
 //     scan ──── advance ──► missing: entries after a position, up to a known hash ► add ─┐
 //                  ▲                                                                     │

@@ -8,7 +8,8 @@
 // The file `manifest` is always replaced atomically: it is written under another name, synced and
 // renamed, and the directory is synced. It holds two checksummed copies in different 4 KiB blocks,
 // so it survives one bad block. If both copies are bad, this node's replica of the group stops,
-// because a shorter list would silently lose records. docs/log_format.md describes the format.
+// because a shorter list would silently lose records. docs/internals/log_format.md describes the
+// format.
 
 #include <cstddef>
 #include <cstdint>
@@ -62,7 +63,7 @@ struct Manifest {
   GroupId group;
   // Distinguishes the group from an earlier group with the same id.
   GroupIncarnation incarnation;
-  // Number of times the log was truncated (B3 in docs/invariants.md).
+  // Number of times the log was truncated (B3 in docs/internals/invariants.md).
   std::uint64_t truncation = 0;
   // Segment ids below this one have been used.
   SegmentId next_segment;

@@ -5,7 +5,7 @@
 //
 // The file is only a cache. It may be missing, torn or outdated. A summary is
 // used only if its hash, which covers the segment's owner and its entry in the manifest, is right.
-// docs/log_format.md describes the format.
+// docs/internals/log_format.md describes the format.
 
 #include <cstdint>
 #include <map>

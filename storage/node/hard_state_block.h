@@ -1,7 +1,7 @@
 #pragma once
 
 // The block layout of the hard state file, which stores the Raft term and vote of every group of a
-// node (docs/log_format.md). Used by hard_state_file.h and by offline verification.
+// node (docs/internals/log_format.md). Used by hard_state_file.h and by offline verification.
 //
 // The file begins with two copies of a header block. Each group then has two slots, which are
 // written alternately so that a crash cannot destroy the previous state. Each slot holds two copies

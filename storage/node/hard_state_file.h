@@ -1,8 +1,8 @@
 #pragma once
 
 // Stores the Raft term and vote (the "state") of every Raft group of a node in one file
-// (docs/invariants.md, B9). A replica whose state is lost must not vote again under its old
-// identity; it rejoins with a new incarnation, an ID that makes it a different member.
+// (docs/internals/invariants.md, B9). A replica whose state is lost must not vote again under its
+// old identity; it rejoins with a new incarnation, an ID that makes it a different member.
 //
 //   block 0, 1     header, two copies: how many groups the file holds
 //   then a group:  slot 0 copy 0 | slot 0 copy 1 | slot 1 copy 0 | slot 1 copy 1   (4 KiB each)

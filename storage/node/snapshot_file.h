@@ -10,7 +10,7 @@
 //
 // A snapshot file is written under a temporary name, synced and renamed, and the directory is
 // synced, so it is either complete or missing. The newest kSnapshotFilesRetained files are
-// retained. docs/log_format.md describes the format.
+// retained. docs/internals/log_format.md describes the format.
 
 #include <cstddef>
 #include <cstdint>

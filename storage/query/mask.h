@@ -1,8 +1,8 @@
 #pragma once
 
 // Replaces secrets in log text with "***", for `--mask` of `logctl append` and `logctl follow`,
-// for the stage `mask`, and for `fields -NAME` in an ingest rule. docs/cli-reference.md describes
-// the rules from the user's side.
+// for the stage `mask`, and for `fields -NAME` in an ingest rule. docs/reference/logctl.md
+// describes the rules from the user's side.
 
 #include <cstddef>
 #include <functional>

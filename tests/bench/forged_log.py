@@ -1,4 +1,4 @@
-"""Extends the log of a stopped node with many tiny segments, in the format of docs/log_format.md.
+"""Extends the log of a stopped node with many tiny segments (docs/internals/log_format.md).
 
 What a sealed segment costs at rest depends on its shards and entries, not on its bytes. Each forged
 segment therefore stands for a full one of 64 MiB, and a log of a week takes seconds to write.

@@ -4,7 +4,7 @@
 
 All ingest the same JSON lines, and then answer each question in turn. A time is the median of the
 rounds after a first one that fills the caches. The exit status is 1 if any answers differ. See
-docs/design/history/search-benchmarks.md for results.
+docs/reference/benchmarks.md for results.
 """
 
 import contextlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of the packages, the image, the Compose file and the Helm chart (docs/testing.md).
+# Runs the tests of the packages, the image, the Compose file and the Helm chart (docs/internals/testing.md).
 #
 #   tests/deploy/run.sh [NAME...]      NAME is, for example, chart for chart_test.py; default: all
 #

@@ -1,4 +1,4 @@
-"""A client of the native protocol (docs/wire_protocol.md), for requests that logctl cannot send."""
+"""Sends native requests (docs/internals/wire_protocol.md) that logctl cannot send."""
 
 import contextlib
 import socket

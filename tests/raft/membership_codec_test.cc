@@ -1,4 +1,4 @@
-// Tests the binary encoding of a configuration (docs/log_format.md).
+// Tests the binary encoding of a configuration (docs/internals/log_format.md).
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,6 +1,6 @@
 #pragma once
 
-// Selects how thoroughly the stress tests run (docs/testing.md).
+// Selects how thoroughly the stress tests run (docs/internals/testing.md).
 
 #include <cstdlib>
 #include <string_view>

@@ -140,7 +140,7 @@ bool has_invariant(std::string_view page, std::string_view rule) {
 
 Findings check_cited_invariants(const Tree& tree) {
   Findings findings;
-  const std::string_view page = tree.text("docs/invariants.md");
+  const std::string_view page = tree.text("docs/internals/invariants.md");
   for (const auto& [path, text] : tree.files()) {
     if (path.starts_with("tests/tidy/")) {
       continue;
@@ -151,7 +151,7 @@ Findings check_cited_invariants(const Tree& tree) {
       for (const std::string_view rule : cited_invariants(line)) {
         if (!has_invariant(page, rule)) {
           findings.push_back(
-              {path, number, "docs/invariants.md has no invariant " + std::string(rule)});
+              {path, number, "docs/internals/invariants.md has no invariant " + std::string(rule)});
         }
       }
     }

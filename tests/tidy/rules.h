@@ -51,7 +51,8 @@ Findings check_trims(const Tree& tree);
 // The targets of relative links exist, including headings, as do documents named in source files.
 Findings check_links(const Tree& tree);
 
-// Every cited invariant ("invariant A3", "invariants D1 - D3") is defined in docs/invariants.md.
+// Every cited invariant ("invariant A3", "invariants D1 - D3") is defined in
+// docs/internals/invariants.md.
 Findings check_cited_invariants(const Tree& tree);
 
 // Every `./dev COMMAND` that a document names exists.

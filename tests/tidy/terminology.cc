@@ -107,7 +107,8 @@ Findings check_terminology(const Tree& tree) {
     for (const std::string_view line : lines_of(file.second)) {
       check_terms(line, path, ++number, findings);
       if (path.ends_with(".h") && repeats_glossary(line)) {
-        findings.push_back({path, number, "docs/glossary.md defines this term; do not repeat it"});
+        findings.push_back(
+            {path, number, "docs/reference/glossary.md defines this term; do not repeat it"});
       }
     }
   }

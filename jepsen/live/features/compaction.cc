@@ -1,5 +1,5 @@
-// The feature "compaction" (docs/compaction.md). One client updates and deletes the keys of a
-// compacted stream. It moves on to new keys, so that a later update does not hide a lost one.
+// The feature "compaction" (docs/concepts/compaction.md). One client updates and deletes the keys
+// of a compacted stream. It moves on to new keys, so that a later update does not hide a lost one.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,6 +1,7 @@
-// The feature "kafka" (docs/kafka.md). A run is one kcat process that produces kRunRecords records
-// to one partition, with idempotence. Another kcat consumes all partitions in a consumer group, and
-// is replaced regularly, so that its successor depends on the committed offsets.
+// The feature "kafka" (docs/reference/kafka.md). A run is one kcat process that produces
+// kRunRecords records to one partition, with idempotence. Another kcat consumes all partitions in a
+// consumer group, and is replaced regularly, so that its successor depends on the committed
+// offsets.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -26,7 +26,8 @@ struct KafkaPlan {
   Duration pause_max = 500 * kMillisecond;
   // The number of requests per million that stall their connection.
   std::uint32_t stall_rate = 0;
-  // True if shards may forget producers, which limits idempotence (docs/kafka.md, Limits).
+  // True if shards may forget producers, which limits idempotence (docs/reference/kafka.md,
+  // Limits).
   bool evicts_producers = false;
   // True if the run has no faults. Even a producer without idempotence must then keep its order.
   bool fault_free = false;

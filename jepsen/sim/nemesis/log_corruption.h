@@ -44,9 +44,9 @@ inline constexpr std::string_view kDiskErrorInRecovery = "disk error in recovery
 // By default it stays within the cluster's fault tolerance. Before each injection it reads the
 // disks of all other nodes, and corrupts a range only if a majority of them have intact copies of
 // the same entries. Committed entries therefore always survive, and any loss is a bug. Two more
-// cases are excluded (docs/log_format.md): the end of an active segment without proof that it was
-// flushed, which is indistinguishable from a torn write; and an entire active segment, because only
-// a majority without this node could determine where it ended.
+// cases are excluded (docs/internals/log_format.md): the end of an active segment without proof
+// that it was flushed, which is indistinguishable from a torn write; and an entire active segment,
+// because only a majority without this node could determine where it ended.
 //
 // Snapshot files are corrupted on one node only, which can fetch them from any other.
 //

@@ -27,7 +27,7 @@ namespace lignum::jepsen {
 
 namespace {
 
-// The record batch of Kafka, version 2 (docs/log_format.md).
+// The record batch of Kafka, version 2 (docs/internals/log_format.md).
 constexpr std::size_t kLengthAt = 8;
 constexpr std::size_t kLengthCoversFrom = 12;
 constexpr std::size_t kLeaderEpochAt = 12;

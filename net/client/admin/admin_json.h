@@ -1,7 +1,7 @@
 #pragma once
 
 // Streams, users, consumer groups and resource pools as JSON, for `logctl` and the HTTP API.
-// docs/cli-reference.md describes the members.
+// docs/reference/logctl.md describes the members.
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>

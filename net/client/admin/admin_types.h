@@ -74,7 +74,7 @@ struct NodeDiskAccounts {
   std::uint64_t live_bytes = 0, backlog_bytes = 0, reclaimable_bytes = 0, temporary_bytes = 0;
 };
 
-// Estimates of the memory that grows with a node's retained data (docs/limits.md).
+// Estimates of the memory that grows with a node's retained data (docs/reference/limits.md).
 struct NodeRetainedMemory {
   // Segments, the state of producers and content IDs, and the part of limits.memory for both.
   std::uint64_t segment_bytes = 0, producer_bytes = 0, limit_bytes = 0;
@@ -90,7 +90,8 @@ struct NodeCertificateStat {
   std::string error;
 };
 
-// A limited resource, such as memory, that the callers of a node share; see docs/limits.md.
+// A limited resource, such as memory, that the callers of a node share; see
+// docs/reference/limits.md.
 struct NodePoolStat {
   // How much of the resource one caller holds.
   struct Account {
@@ -309,8 +310,8 @@ struct NewKey {
   std::optional<WallTime> expires{};
 };
 
-// A Kafka consumer group with its members and offsets (docs/kafka.md). The strings come from
-// clients and may contain arbitrary bytes.
+// A Kafka consumer group with its members and offsets (docs/reference/kafka.md). The strings come
+// from clients and may contain arbitrary bytes.
 struct ConsumerGroup {
   std::string name;
   // One of "empty" (no members), "joining" (members are joining for a rebalance), "assigning"

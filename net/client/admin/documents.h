@@ -1,8 +1,8 @@
 #pragma once
 
 // Reads and changes stream policies, saved searches, ingest rules and the markers of sets. A
-// document is a JSON object with the members that docs/http-reference.md describes. Its ID is its
-// name, or OWNER/NAME for a search that has an owner.
+// document is a JSON object with the members that docs/reference/http-api.md describes. Its ID is
+// its name, or OWNER/NAME for a search that has an owner.
 //
 // All functions block, and may be called from any thread except the client's own. A read reflects
 // every change that was acknowledged before it. A document that the caller may not see is

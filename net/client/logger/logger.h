@@ -11,7 +11,7 @@
 // is full, records are dropped and the count is logged: "17 records were dropped". A crash loses
 // buffered records; flush() and fatal() wait until they are delivered.
 //
-// See docs/logger.md for a guide, and <lignum/spdlog_sink.h> for programs that use spdlog.
+// See docs/guides/logger.md for a guide, and <lignum/spdlog_sink.h> for programs that use spdlog.
 
 #include <atomic>
 #include <chrono>

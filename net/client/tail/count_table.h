@@ -99,7 +99,7 @@ class CountTable {
   // histogram bar unless it has numeric aggregates. `zone` selects local time or UTC. Footnotes
   // explain any approximation.
   [[nodiscard]] std::string chart(Zone zone) const;
-  // Renders the rows as one JSON object per line (docs/cli-reference.md).
+  // Renders the rows as one JSON object per line (docs/reference/logctl.md).
   [[nodiscard]] std::string json() const;
 
  private:

@@ -33,7 +33,7 @@ existingSecret: ""
 # LOGD_LIMITS_DISK. Then it applies the documents.
 setup:
   enabled: true
-  # The lists of `logctl apply` (docs/apply.md), such as `users` and `policies`. An object that you
+  # The lists of `logctl apply` (docs/guides/apply.md), such as `users` and `policies`. An object that you
   # remove here is deleted, unless it is a stream or nothing else remains.
   documents: {}
   # The variables that `key_env` and `url_env` name there, usually from Secrets.

@@ -1,6 +1,6 @@
 #pragma once
 
-// The request bodies and replies of the administrative routes (docs/http-reference.md,
+// The request bodies and replies of the administrative routes (docs/reference/http-api.md,
 // "Administration").
 //
 // These handlers check no permissions. They send their requests through the AuthorizedClient, so

@@ -1,4 +1,4 @@
-// The routes below /v1/consumers (docs/http-reference.md).
+// The routes below /v1/consumers (docs/reference/http-api.md).
 
 #include <fmt/format.h>
 

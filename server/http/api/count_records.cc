@@ -1,4 +1,4 @@
-// GET /v1/streams/NAMES/counts (docs/http-reference.md).
+// GET /v1/streams/NAMES/counts (docs/reference/http-api.md).
 
 #include <fmt/format.h>
 

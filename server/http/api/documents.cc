@@ -1,5 +1,5 @@
 // The routes for stream policies, saved searches, ingest rules and markers
-// (docs/http-reference.md). The service checks the permissions, and reads and writes the JSON.
+// (docs/reference/http-api.md). The service checks the permissions, and reads and writes the JSON.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -335,7 +335,7 @@ Reply acknowledged(std::uint64_t records, json::array positions, bool duplicate,
   return {.body = json::serialize(out) + "\n"};
 }
 
-// Returns the key if the client has sent one (docs/http-reference.md, safe retries).
+// Returns the key if the client has sent one (docs/reference/http-api.md, safe retries).
 Result<std::optional<IdempotencyKey>> idempotency_key_of(const Request& request) {
   TRY_ASSIGN(producer, request.number("producer"));
   TRY_ASSIGN(sequence, request.number("sequence"));

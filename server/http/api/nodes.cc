@@ -1,4 +1,4 @@
-// PUT and DELETE /v1/nodes/NODE/drain and /v1/nodes/NODE/cordon (docs/http-reference.md).
+// PUT and DELETE /v1/nodes/NODE/drain and /v1/nodes/NODE/cordon (docs/reference/http-api.md).
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>

@@ -52,7 +52,7 @@ struct RecordSelection : ReadPlan {
                                            net::MemoryMeter& memory);
 
 // Writes the records of a tail to a client as they arrive: as lines, or as server-sent events
-// (docs/http-reference.md). Used by one thread.
+// (docs/reference/http-api.md). Used by one thread.
 class RecordSender {
  public:
   struct Options {

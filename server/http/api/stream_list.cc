@@ -1,4 +1,4 @@
-// GET /v1/streams (docs/http-reference.md).
+// GET /v1/streams (docs/reference/http-api.md).
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,4 +1,4 @@
-// The routes below /v1/users and /v1/roles (docs/http-reference.md).
+// The routes below /v1/users and /v1/roles (docs/reference/http-api.md).
 
 #include <fmt/format.h>
 

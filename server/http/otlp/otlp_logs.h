@@ -3,7 +3,7 @@
 // OpenTelemetry logs (OTLP/HTTP, POST /v1/logs): decodes requests and encodes replies.
 //
 // Pure. https://opentelemetry.io/docs/specs/otlp/#otlphttp describes the protocol;
-// docs/http-reference.md describes how a log record is mapped.
+// docs/reference/http-api.md describes how a log record is mapped.
 
 #include <cstdint>
 #include <optional>

@@ -44,8 +44,8 @@ struct AppliedPosition {
 // A checkpoint is one atomic batch with the pairs that changed since the last one, and the
 // AppliedPosition. A snapshot file contains all pairs at one index, so a corrupt state store can be
 // rebuilt from a snapshot file and the log. Two verified snapshot files are kept, with the log from
-// the older file on (D1 to D3 in docs/invariants.md). Records stay in the log, so neither a
-// checkpoint nor a snapshot file is ever the only copy of a record.
+// the older file on (D1 to D3 in docs/internals/invariants.md). Records stay in the log, so neither
+// a checkpoint nor a snapshot file is ever the only copy of a record.
 //
 // A snapshot file is written only on request. A background thread builds it by merging the state
 // store with the changed pairs, so the reactor handles only what has changed. The exception is a

@@ -1,7 +1,7 @@
 #pragma once
 
 // The topic settings that decide when the shards of a compacted stream are compacted
-// (docs/compaction.md). They have Kafka's names and meanings.
+// (docs/concepts/compaction.md). They have Kafka's names and meanings.
 
 #include <cstdint>
 #include <optional>

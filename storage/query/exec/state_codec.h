@@ -1,7 +1,8 @@
 #pragma once
 
 // Encodes the state of a pipeline's stages, which nodes send to the client that merges them. The
-// format is in docs/wire_protocol.md; a change needs a new kPipelineStateVersion (count_types.h).
+// format is in docs/internals/wire_protocol.md; a change needs a new kPipelineStateVersion
+// (count_types.h).
 
 #include <bit>
 #include <cstddef>

@@ -242,7 +242,7 @@ TEST(Table, AlignsColumns) {
             "b\n");
 }
 
-// docs/cli-reference.md documents these codes for scripts, so they must not change.
+// docs/reference/logctl.md documents these codes for scripts, so they must not change.
 TEST(ExitCode, IsStable) {
   EXPECT_EQ(exit_code(Errc::kInvalidArgument), ExitCode::kUsage);
   EXPECT_EQ(exit_code(Errc::kNotFound), ExitCode::kNotFound);

@@ -173,7 +173,7 @@ TEST(DocsTest, DocumentedCommandsExist) {
 
 // tests/net/client/install_test.cmake builds and runs these examples.
 TEST(DocsTest, LoggerPageContainsTestedExamples) {
-  const std::string manual = document("docs/logger.md");
+  const std::string manual = document("docs/guides/logger.md");
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/logging.cc")));
   EXPECT_THAT(manual, HasSubstr(document("tests/net/client/consumer/spdlog_logging.cc")));
 }

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/tutorial.md in one shell, as printed, and checks their output.
+"""Runs the commands of docs/guides/tutorial.md in one shell, as printed, and checks their output.
 
 systemd, apt, the journal and nginx are real, as are the packages' units and scripts. The
 substitutes are:
@@ -177,7 +177,7 @@ def follow_tutorial(cluster, cgroup):
     start_internet(cluster)
     build_packages()
     workstation = Workstation({name: boot(cluster.programs, name, cgroup) for name in HOSTS})
-    blocks = code_blocks("tutorial.md", "(sh|console|text)")
+    blocks = code_blocks("guides/tutorial.md", "(sh|console|text)")
     assert {language for language, _ in blocks} == {"sh", "console", "text"}
     try:
         for language, block in blocks:

@@ -1,6 +1,6 @@
 """No request stalls a reactor or the alert evaluator of a node that is filled to its limits.
 
-The test fills a node to the limits of docs/limits.md, and sends each request with its largest
+The test fills a node to its documented limits, and sends each request with its largest
 input. It measures nothing itself: the node aborts if one turn uses too much CPU time
 (net/rpc/stall_watch.h). Each case states its outcome, because a refused request would not reach the
 work that might stall. Like audit_coverage_test.py, it fails until each request has a case, or a

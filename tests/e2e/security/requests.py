@@ -22,7 +22,7 @@ def call_as(node, user, path):
 
 
 def token_context(node):
-    """Proves the token as docs/wire_protocol.md describes."""
+    """Proves the token as docs/internals/wire_protocol.md describes."""
     seed = hmac.digest(node.token.read_bytes(), b"lignum node key 1", "sha512")[:32]
     key, certificate = node.directory / "key.pem", node.directory / "certificate.pem"
     der = base64.b64encode(bytes.fromhex("302e020100300506032b657004220420") + seed).decode()

@@ -133,7 +133,7 @@ def days(node, *streams):
 
 
 def test_guide_gives_its_output(node):
-    guide = (DOCS / "apply.md").read_text().replace("lignum/shop.yaml", "all.yaml")
+    guide = (DOCS / "guides/apply.md").read_text().replace("lignum/shop.yaml", "all.yaml")
     first, anchors = re.findall(r"```yaml\n(.*?)```", guide, re.S)
     assert "5 to create" in changes_nothing(node, first, "--dry-run")
     changes_nothing(node, first, "--check", status=6)

@@ -1,4 +1,4 @@
-"""`logctl shards ls` at and beyond its limits in docs/limits.md."""
+"""`logctl shards ls` at and beyond its limits in docs/reference/limits.md."""
 
 from tests.harness import wait_until
 

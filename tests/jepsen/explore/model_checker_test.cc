@@ -1,5 +1,5 @@
-// Model-checks small clusters. LIGNUM_STRESS=full adds the large scopes listed in docs/raft.md;
-// `jepsen explore` accepts any scope.
+// Model-checks small clusters. LIGNUM_STRESS=full adds the large scopes listed in
+// docs/internals/raft.md; `jepsen explore` accepts any scope.
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-"""Searches and counts through logctl and HTTP, at and beyond the limits in docs/limits.md."""
+"""Searches and counts through logctl and HTTP, at and beyond the documented limits."""
 
 import datetime
 import json

@@ -1,4 +1,4 @@
-"""Runs the example of docs/clients.md that survives the loss of its node.
+"""Runs the example of docs/guides/clients.md that survives the loss of its node.
 
 The node is killed while the program writes, and started again LIGNUM_OUTAGE_SECONDS after the
 program has missed it. Every line has to be in the stream once, and an exception with all its
@@ -43,7 +43,7 @@ def test_example_loses_and_repeats_nothing(cluster):
         pytest.skip("python3 does not have the packages of OpenTelemetry 1.46")
     node = cluster.start_node()
     lines = 100 * (SECONDS + 5)
-    section = (DOCS / "clients.md").read_text().split("\n## When a node is down\n")[1]
+    section = (DOCS / "guides/clients.md").read_text().split("\n## When a node is down\n")[1]
     example = re.search(r"^```python\n(.*?)^```$", section, flags=re.M | re.S)[1]
     text = example.replace("http://localhost:7402", node.url)
     text += 'logging.getLogger().setLevel("INFO")\n' + WRITER.format(lines=lines)

@@ -1,4 +1,4 @@
-"""Runs the recipes of docs/operating/access.md, and the one for rsyslog in docs/clients.md.
+"""Runs the recipes of docs/operating/access.md, and the one for rsyslog in docs/guides/clients.md.
 
 Only paths, keys and the answers to prompts are filled in. The first page needs a network namespace
 for its addresses and ports.
@@ -26,7 +26,7 @@ IN_NAMESPACE = "LIGNUM_TEST_IN_NAMESPACE"
 @pytest.mark.needs("rsyslogd")
 def test_messages_of_both_syslog_formats_arrive_unchanged(cluster):
     node = start_with_admin(cluster)
-    recipe, = [block for block in code_blocks("clients.md", r"\w*") if "omprog" in block]
+    recipe, = [block for block in code_blocks("guides/clients.md", r"\w*") if "omprog" in block]
     recipe = recipe.replace("/var/spool/rsyslog", str(cluster.directory))
     login = node.add_user("rsyslog", "--write", "syslog").file
     port = free_port()

@@ -384,7 +384,8 @@ class RequestMemory : public ::testing::Test {
     for (const Attack& attack : attacks) {
       SCOPED_TRACE(attack.name);
       HttpReply reply;
-      // One query nearly fills its share, and may collide with its own searches (docs/limits.md).
+      // One query nearly fills its share, and may collide with its own searches
+      // (docs/reference/limits.md).
       for (int attempt = 0; attempt < 5; ++attempt) {
         wait_until_idle(pool);
         static_cast<void>(pool.take_peak());

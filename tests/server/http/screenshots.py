@@ -1,4 +1,4 @@
-"""Stages the incident of docs/console.md, follows its steps, and saves its pictures.
+"""Stages the incident of docs/guides/console.md, follows its steps, and saves its pictures.
 
     python3 -Bm tests.server.http.screenshots build/dev/bin docs/console
 

@@ -1,4 +1,4 @@
-"""Runs the examples of docs/clients.md against a temporary node.
+"""Runs the examples of docs/guides/clients.md against a temporary node.
 
 Each example runs as a reader would run it, on another port. Afterwards the stream must have exactly
 the records that are listed here. Examples whose language or package is not installed are skipped.
@@ -10,7 +10,7 @@ import pytest
 
 from tests.harness import DOCS, missing, output_of, run, wait_until
 
-PAGE = DOCS / "clients.md"
+PAGE = DOCS / "guides/clients.md"
 REFUSED = ("error", "payment refused", "42")
 # It sends one record, and would then wait for more.
 FLUENT_BIT = ["timeout", "--preserve-status", "--signal=INT", "4", "fluent-bit", "-i", "dummy",

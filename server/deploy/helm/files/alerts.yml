@@ -115,7 +115,7 @@ groups:
           summary: >-
             {{ $labels.instance }} has rejected records of Loki or OTLP clients as {{ $labels.reason }}, and agents do
             not send them again. The agent's log has the reason.
-          runbook: docs/http-reference.md#rejected-streams
+          runbook: docs/reference/http-api.md#rejected-streams
 
       - alert: LignumSyslogDropped
         expr: increase(lignum_syslog_dropped_messages_total{reason!="not_allowed"}[15m]) > 0

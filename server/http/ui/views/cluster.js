@@ -10,7 +10,7 @@ import {
   action, badge, card, code, facts, heading, meter, perform, sentence, soft, tiles, watch,
 } from './parts.js';
 
-// The pools of docs/limits.md that a node card shows.
+// The pools of docs/reference/limits.md that a node card shows.
 const kPoolLabels = {
   memory: 'Request memory',
   http_workers: 'HTTP workers',

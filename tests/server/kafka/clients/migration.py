@@ -1,4 +1,4 @@
-"""Migrates from a real Kafka node to Lignum by the steps in docs/kafka-migration.md.
+"""Migrates from a real Kafka node to Lignum by the steps in docs/guides/kafka-migration.md.
 
 MirrorMaker's configuration, its user's permissions and the jq program are read from that page.
 """
@@ -12,7 +12,7 @@ from tests.harness import DOCS, free_port, key_in, output_of, run
 from tests.server.kafka.clients.toolkit import (PATIENCE, Client, Counter, assert_same, eventually,
                                                 java, repeating, stop_server, write_properties)
 
-RECIPE = DOCS / "kafka-migration.md"
+RECIPE = DOCS / "guides/kafka-migration.md"
 TOPICS = {"orders": (12, {"retention.ms": "2592000000", "max.message.bytes": "10485760"}),
           "prices": (3, {"cleanup.policy": "compact"}),
           "payments": (2, {"message.timestamp.type": "LogAppendTime"})}
