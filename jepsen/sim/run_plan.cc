@@ -498,6 +498,16 @@ void draw_fitness(std::uint64_t seed, RunPlan& plan) {
   plan.faults.verdicts = draw_mean(random, 200 * kMillisecond, 3 * kSecond);
 }
 
+// Every group of every node confirms the cluster metadata periodically, and these reads can arrive
+// together each time. A limit without room for all of them would refuse the same ones forever. A
+// real node has room for 4,096. Bursts of clients still reach this limit.
+void allow_periodic_reads(std::uint64_t seed, RunPlan& plan) {
+  if (seed < kFirstSoakSeed) return;
+  std::size_t& reads_max = plan.node.raft.reads_max;
+  reads_max =
+      std::max<std::size_t>(reads_max, std::size_t{plan.nodes} * (plan.node.data_groups + 1));
+}
+
 }  // namespace
 
 RunPlan draw_plan(std::uint64_t seed, bool tier) {
@@ -568,6 +578,7 @@ RunPlan draw_plan(std::uint64_t seed, bool tier) {
   draw_waiting_deletions(seed, plan);
   draw_fitness(seed, plan);
   draw_group_growth(seed, plan);
+  allow_periodic_reads(seed, plan);
   return plan;
 }
 
