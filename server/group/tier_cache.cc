@@ -46,6 +46,8 @@ std::size_t cached_bytes(const TierObjectRef& object) {
 // Guarded by the cache's mutex, except that `loaded` never changes once it is set.
 struct TierCache::Slot {
   schema::ObjectName name;
+  // The account that has started the download.
+  std::string account;
   // The memory of the object, and what its decryption needs in addition.
   std::size_t bytes = 0;
   std::size_t scratch_bytes = 0;
@@ -59,6 +61,22 @@ struct TierCache::Slot {
   std::vector<Wake> wakes{};
   std::optional<Result<TierObject>> loaded{};
 };
+
+namespace {
+
+// Takes the oldest object whose readers have given up out of the share of `account`. It stays in
+// the cache as if it had been prefetched. Returns false if there is none.
+bool release_abandoned(const auto& slots, const std::string& account) {
+  for (const TierCache::Ticket& slot : slots) {
+    if (!slot->loaded || slot->download.units() == 0 || slot->account != account) continue;
+    slot->download = {};
+    slot->demanded = false;
+    return true;
+  }
+  return false;
+}
+
+}  // namespace
 
 TierCache::TierCache(std::unique_ptr<TierStore> store, net::Budget memory, std::size_t bytes_max,
                      TierAccounting accounting)
@@ -101,11 +119,17 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
     }
     if (!may_download) return nullptr;
     const std::size_t bytes = cached_bytes(object);
-    auto share = downloads_.try_acquire(
-        {.name = account},
-        std::clamp(bytes, downloads_.options().units / kDownloadsMax, downloads_.largest_grant()));
+    const std::size_t units =
+        std::clamp(bytes, downloads_.options().units / kDownloadsMax, downloads_.largest_grant());
+    auto share = downloads_.try_acquire({.name = account}, units);
+    // A reader finds a bundle only through its sublist. If the bundles that are kept for a reader
+    // kept that sublist out, it could not reach them, and would stall until they had expired.
+    const bool may_displace = wake && object.kind == TierObjectKind::kSublist;
+    while (!share && may_displace && release_abandoned(slots_, account))
+      share = downloads_.try_acquire({.name = account}, units);
     if (!share) return nullptr;
     slot = std::make_shared<Slot>(Slot{.name = name,
+                                       .account = account,
                                        .bytes = bytes,
                                        .scratch_bytes = name.key_id().empty() ? 0 : name.bytes(),
                                        .demanded = wake != nullptr,

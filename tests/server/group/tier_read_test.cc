@@ -71,6 +71,15 @@ class TierReadTest : public NodeTest {
     return *result && std::ranges::equal((*result)->batches.at(0).payload.bytes(),
                                          tier->batches.at(batch).payload.bytes());
   }
+  // Starts the download of a bundle, and gives up at once. Returns the total number of downloads.
+  std::uint64_t abandon(std::size_t bundle, const char* account) {
+    tier->group().store().tier().load(
+        {.kind = TierObjectKind::kBundle,
+         .record = std::make_shared<schema::BundleRecord>(tier->bundles[bundle])},
+        {.account = account, .deadline = MonotonicTime()}, [](const auto& /*object*/) {});
+    node->world.run();
+    return tier->cache->stats().downloads;
+  }
   void expect_retriable(std::uint64_t from) {
     const auto result = read(from);
     ASSERT_EQ(code(result), Errc::kUnavailable);
@@ -244,14 +253,6 @@ TEST_F(TierReadTest, UserOverAQuotaGetsOnlyCachedObjects) {
 }
 
 TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
-  const auto abandon = [this](std::size_t bundle, const char* account) {
-    tier->group().store().tier().load(
-        {.kind = TierObjectKind::kBundle,
-         .record = std::make_shared<schema::BundleRecord>(tier->bundles[bundle])},
-        {.account = account, .deadline = MonotonicTime()}, [](const auto& /*object*/) {});
-    node->world.run();
-    return tier->cache->stats().downloads;
-  };
   // The new cache has room for three bundles, and an account's share for one.
   abandon(0, "eve");
   tier->new_cache(tier->cache->stats().bytes * 7 / 2);
@@ -260,6 +261,16 @@ TEST_F(TierReadTest, AbandonedDownloadStaysInTheShareOfItsAccount) {
   EXPECT_EQ(abandon(2, "ada"), 2U);
   node->world.advance(TierCache::kGrace + 2 * kSecond);
   EXPECT_EQ(abandon(1, "eve"), 3U);
+}
+
+// A Kafka consumer gives up after 500 ms, and its next fetch begins with the sublist again.
+TEST_F(TierReadTest, AbandonedBundleDoesNotKeepOutItsSublist) {
+  tier->offload(kOffloaded);
+  // The bundle fills the account's share of the new cache.
+  abandon(0, "ada");
+  tier->new_cache(tier->cache->stats().bytes * 2);
+  abandon(0, "ada");
+  EXPECT_TRUE(has_batch(read(0, {.account = "ada"}), 0));
 }
 
 TEST_F(TierReadTest, LookupByTimeIsNeverAheadAndCatchesUp) {
