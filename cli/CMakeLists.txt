@@ -2,7 +2,7 @@ add_subdirectory(bench)
 
 # Suggestions for mistyped commands and flags, which jepsen also uses.
 lignum_library(lignum_words FRONT_END
-  SOURCES config/usage_errors.cc
+  SOURCES config/old_spellings.cc config/usage_errors.cc
   PUBLIC lignum_base PRIVATE lignum_text CLI11::CLI11 fmt::fmt)
 
 # logctl: everything but main is a library, so that tests link it.

@@ -18,6 +18,7 @@
 #include "cli/commands/completion.h"
 #include "cli/config/completion.h"
 #include "cli/config/global_flags.h"
+#include "cli/config/old_spellings.h"
 #include "cli/config/usage_errors.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -84,6 +85,14 @@ bool asks_read_to_follow(const CLI::App& app, const std::vector<std::string>& ar
   });
 }
 
+// The last argument is unfinished, so it is not translated: "create" may become "create-key".
+std::vector<std::string> to_complete(const CLI::App& app, const std::vector<std::string>& typed) {
+  if (typed.empty()) return typed;
+  std::vector<std::string> listed = with_listed_spellings(app, {typed.begin(), typed.end() - 1});
+  listed.push_back(typed.back());
+  return listed;
+}
+
 }  // namespace
 
 Result<std::variant<CommandLine, HelpText>> parse_command_line(
@@ -94,7 +103,8 @@ Result<std::variant<CommandLine, HelpText>> parse_command_line(
     if (auto access = environment_access()) line.global.access_flags = *std::move(access);
     auto first = arguments.begin() + 1;
     if (first != arguments.end() && *first == "--") ++first;
-    line.action = print_completions(CommandTree().app(), {first, arguments.end()});
+    CommandTree tree;
+    line.action = print_completions(tree.app(), to_complete(tree.app(), {first, arguments.end()}));
     return line;
   }
   if (!arguments.empty() && arguments.front() == "help") {
@@ -104,13 +114,14 @@ Result<std::variant<CommandLine, HelpText>> parse_command_line(
   }
   CommandTree tree;
   CLI::App& app = tree.app();
-  std::vector<std::string> reversed(arguments.rbegin(), arguments.rend());
+  const std::vector<std::string> listed = with_listed_spellings(app, arguments);
+  std::vector<std::string> reversed(listed.rbegin(), listed.rend());
   try {
     app.parse(reversed);
   } catch (const CLI::CallForHelp&) {
-    const auto [command, next] = find_command(app, arguments);
-    if (next < arguments.size() && !command_names(*command).empty()) {
-      return std::unexpected(usage_error(app, arguments, ""));
+    const auto [command, next] = find_command(app, listed);
+    if (next < listed.size() && !command_names(*command).empty()) {
+      return std::unexpected(usage_error(app, listed, ""));
     }
     return HelpText{.text = app.help()};
   } catch (const CLI::CallForVersion& version) {
@@ -118,20 +129,22 @@ Result<std::variant<CommandLine, HelpText>> parse_command_line(
   } catch (const CLI::CallForAllHelp&) {
     return HelpText{.text = app.help("", CLI::AppFormatMode::All)};
   } catch (const CLI::ParseError& error) {
-    if (asks_read_to_follow(app, arguments)) {
+    if (asks_read_to_follow(app, listed)) {
       return fail(Errc::kInvalidArgument, "read has no --follow; use 'logctl tail -f'");
     }
-    return std::unexpected(usage_error(app, arguments, error.what()));
+    return std::unexpected(usage_error(app, listed, error.what()));
   }
   return tree.prepare(now);
 }
 
 std::vector<std::string> complete_arguments(const std::vector<std::string>& arguments) {
-  return completions_at_end(CommandTree().app(), arguments);
+  CommandTree tree;
+  return completions_at_end(tree.app(), to_complete(tree.app(), arguments));
 }
 
 NameKind name_that_follows(const std::vector<std::string>& arguments) {
-  return name_at_end(CommandTree().app(), arguments);
+  CommandTree tree;
+  return name_at_end(tree.app(), to_complete(tree.app(), arguments));
 }
 
 }  // namespace lignum::cli

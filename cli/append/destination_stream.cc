@@ -41,7 +41,7 @@ Result<void> check_new_shard(std::string_view stream, ShardNumber shard, std::ui
   if (shard != ShardNumber(0)) {
     return fail(Errc::kNotFound,
                 fmt::format("stream '{0}' does not exist, and --create cannot give it a shard {1}; "
-                            "create it with 'logctl streams create {0} --shards {2}' or more",
+                            "create it with 'logctl streams add {0} --shards {2}' or more",
                             stream, shard.value(), std::uint64_t{shard.value()} + 1));
   }
   return {};
@@ -84,7 +84,7 @@ Result<std::size_t> open_stream(Session& session, const AppendOptions& options,
   if (found.error().code() != Errc::kNotFound) return std::unexpected(found.error());
   if (!options.create) {
     return fail(Errc::kNotFound, fmt::format("stream '{0}' does not exist; create it with 'logctl "
-                                             "streams create {0}' or append with --create. If it "
+                                             "streams add {0}' or append with --create. If it "
                                              "was deleted, see 'logctl streams undo'",
                                              stream));
   }

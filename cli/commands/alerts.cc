@@ -559,7 +559,7 @@ constexpr std::array<RuleFlag, 18> kRuleFlags = {{
     {"--every", "every", RuleFlag::Type::kText, true, "The time between evaluations [1m]"},
     {"--max-delay", "max_delay", RuleFlag::Type::kText, true,
      "Ignore records that arrive later than this after their event time, or 'forever'"},
-    {"--expire", "expire", RuleFlag::Type::kText, true,
+    {"--expires", "expire", RuleFlag::Type::kText, true,
      "Drop a series that has been idle for this long [only if its place is needed]"},
     {"--notify", "notify", RuleFlag::Type::kNames, true, "Receivers, separated by commas"},
     {"--label", "labels", RuleFlag::Type::kPairs, false,
@@ -633,7 +633,7 @@ void add_rule_flags(CLI::App& command) {
   for (const RuleFlag& flag : kRuleFlags) {
     if (metric && !flag.is_for_metrics) continue;
     std::string names = flag.flag;
-    if (!metric && names == "--expire") continue;
+    if (!metric && names == "--expires") continue;
     if (command.get_name() == "add" && names == "--streams") names += ",STREAMS";
     if (command.get_name() == "add" && names == "--query") names += ",QUERY";
     add_text_flag(command, names, flag.help);

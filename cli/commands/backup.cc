@@ -63,7 +63,7 @@ Backups are incremental. Each contains all records acknowledged before it starte
 the stream settings. It never contains the cluster token: keep a separate copy of that. The next
 backup resumes an interrupted one.
 If a backup is missing records, the first line starts with INCOMPLETE and the exit status is 10.
-Exit status 7 indicates corruption. Only 'create' needs a running cluster.
+Exit status 7 indicates corruption. Only 'add' needs a running cluster.
 If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
 With tiered streams, a backup to backup.url lets the nodes offload records. A backup to any other
 location is an independent copy, which includes the offloaded records.
@@ -77,7 +77,7 @@ instance. Providers other than Amazon also require AWS_ENDPOINT_URL. Set the var
 environment or as NAME=VALUE lines in /etc/lignum/backup.env.
 
 Examples:
-  logctl backups create /mnt/backup/lignum    # for example, before an upgrade
+  logctl backups add /mnt/backup/lignum       # for example, before an upgrade
   logctl backups ls s3://backups/lignum
   logctl backups verify s3://backups/lignum   # on any machine
   (umask 077; logctl backups create-key > backup.key))";
@@ -492,7 +492,7 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
     outcome = net::run_live_backup(run, *store);
   }
   if (!outcome && interrupted) {
-    terminal.status("interrupted; the next 'logctl backups create' continues");
+    terminal.status("interrupted; the next 'logctl backups add' continues");
     return ExitCode::kInterrupted;
   }
   TRY(outcome);
@@ -659,8 +659,7 @@ class BackupCommand final : public Command {
 };
 
 void BackupCommand::declare(CLI::App& app) {
-  CLI::App* backup =
-      app.add_subcommand("backups", "Create, list, verify and delete cluster backups");
+  CLI::App* backup = app.add_subcommand("backups", "Add, list, verify and remove cluster backups");
   backup->require_subcommand(1);
   backup->footer(kBackupHelp);
   const auto add_command = [&](const char* name, const char* help) {
@@ -669,7 +668,7 @@ void BackupCommand::declare(CLI::App& app) {
         ->required();
     return activity;
   };
-  CLI::App* create = add_command("create", "Create an incremental backup");
+  CLI::App* create = add_command("add", "Create an incremental backup");
   create->add_option("--rate", rate_, "Maximum read rate, or 'unlimited' [20MiB/s]");
   create->add_option("--retention", retention_,
                      "Afterwards, delete backups older than this, such as 30d");
@@ -691,7 +690,7 @@ void BackupCommand::declare(CLI::App& app) {
         ->allow_extra_args(false);
   }
   backup->add_subcommand("create-key", "Print a new key for encrypting backups");
-  CLI::App* remove = add_command("delete", "Delete all backups of one cluster");
+  CLI::App* remove = add_command("rm", "Delete all backups of one cluster");
   CLI::Option* const tier = remove->add_flag("--including-tier", including_tier_,
                                              "Also delete the only copy of its offloaded records");
   remove->add_flag("--now", now_, "Delete them even if the cluster has written within three days")
@@ -711,7 +710,7 @@ Result<Action> BackupCommand::prepare(const CLI::App& parsed, WallTime /*now*/) 
   if (name == "create-key") {
     return [](Runtime& runtime) -> Outcome { return run_backup_create_key(runtime.terminal); };
   }
-  if (name == "delete") {
+  if (name == "rm") {
     const BackupDeleteOptions options{.url = url_,
                                       .cluster = cluster_,
                                       .yes = yes_,

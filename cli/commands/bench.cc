@@ -72,7 +72,7 @@ are acknowledged. With --replicas N, a majority of N copies must be synced.
 Requires no node. Writes 64 MiB per file and replica, and removes the files afterwards.
 
 Examples:
-  logctl bench baseline --dir /var/lib/lignum --size 1KiB --in-flight 1024
+  logctl bench baseline --baseline-dir /var/lib/lignum --size 1KiB --in-flight 1024
   logctl bench baseline --replicas 3 --files 8 --no-preallocate)";
 
 constexpr const char* kBenchReadHelp = R"(
@@ -179,7 +179,7 @@ void BenchArguments::declare(CLI::App& app) {
       bench->add_subcommand("baseline", "Measure the baseline: disk and loopback, no log");
   declare_matrix(*baseline_command, baseline_matrix, "--files",
                  "Files to spread the load over, or a list [1]");
-  baseline_command->add_option("-d,--dir", baseline.directory, "Directory to write to [.]");
+  baseline_command->add_option("--baseline-dir", baseline.directory, "Directory to write to [.]");
   baseline_command->add_option("--replicas", replicas,
                                "Number of copies; an append is acknowledged after a majority [1]");
   baseline_command->add_flag("--no-preallocate", baseline.no_preallocate,

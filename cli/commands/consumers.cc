@@ -51,7 +51,7 @@ Examples:
   logctl consumers ls
   logctl consumers describe billing
   logctl consumers seek billing orders --since 2h   # reads the last two hours again
-  logctl consumers delete billing)";
+  logctl consumers rm billing)";
 
 constexpr const char* kConsumersSeekHelp = R"(
 Sets the committed offsets, and prints the old and new ones. Stop all members first. A consumer
@@ -68,7 +68,7 @@ Permanently deletes the committed offsets; the records are kept. Stop all member
 for the name of the consumer group. If standard input is not a terminal, --yes is required.
 
 Example:
-  logctl consumers delete billing --yes)";
+  logctl consumers rm billing --yes)";
 
 struct ConsumersListOptions {
   ListFormat format = ListFormat::kTable;
@@ -349,15 +349,14 @@ Result<Action> ConsumersCommand::prepare_seek(ListFormat format, WallTime now) c
 }
 
 void ConsumersCommand::declare(CLI::App& app) {
-  CLI::App* consumers =
-      app.add_subcommand("consumers", "List, describe, move, delete consumer groups");
+  CLI::App* consumers = app.add_subcommand("consumers", "List, move and remove consumer groups");
   consumers->require_subcommand(1);
   consumers->footer(kConsumersHelp);
   CLI::App* list = consumers->add_subcommand("ls", "List the consumer groups and their lag");
   CLI::App* describe =
       consumers->add_subcommand("describe", "Show the members, and offset and lag of each shard");
   CLI::App* seek = consumers->add_subcommand("seek", "Reset the offsets of a consumer group");
-  CLI::App* remove = consumers->add_subcommand("delete", "Delete a consumer group and its offsets");
+  CLI::App* remove = consumers->add_subcommand("rm", "Delete a consumer group and its offsets");
   for (CLI::App* command : {describe, seek, remove}) {
     command->add_option("NAME", name_, "The consumer group: a group.id, or the value of --group")
         ->required();
@@ -384,7 +383,7 @@ Result<Action> ConsumersCommand::prepare(const CLI::App& parsed, WallTime now) c
     return with_client(run_consumers_list, ConsumersListOptions{.format = format});
   if (name_.empty()) return fail(Errc::kInvalidArgument, "NAME must not be empty");
   if (action == "seek") return prepare_seek(format, now);
-  if (action == "delete")
+  if (action == "rm")
     return with_client(run_consumers_delete,
                        ConsumersDeleteOptions{.name = name_, .yes = yes_, .dry_run = dry_run_});
   return with_client(run_consumers_describe,

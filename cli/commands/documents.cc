@@ -56,7 +56,7 @@ A search is visible to every user who may read all its streams, unless it is pri
 runs with the permissions of the user who opens it.
 
 Examples:
-  logctl searches add slow 'shop-*' 'took>500ms' --since 1h --columns pod,took
+  logctl searches add slow 'shop-*' 'took>500ms' --since 1h --fields pod,took
   logctl searches ls
   logctl read --search slow)";
 
@@ -73,7 +73,7 @@ constexpr std::array<DocumentFlag, 8> kSavedSearchFlags = {{
     {"--query", "query", false, "A query, which may have stages"},
     {"-S,--since", "since", false, "The start of its time range, such as 1h"},
     {"-U,--until", "until", false, "The end of its time range"},
-    {"--columns", "columns", true, "The fields to show, separated by commas"},
+    {"--fields", "columns", true, "The fields to show, separated by commas"},
     {"--by", "by", false, "The field by which the web UI groups its chart"},
     {"--description", "description", false, "What the search is for"},
     {"--viewers", "viewers", true, "Further users and roles that may view it"},

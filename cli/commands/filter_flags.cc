@@ -101,7 +101,7 @@ Result<std::string> pattern_text(std::string_view flag, const std::string& patte
 }
 
 Result<std::string> level_text(std::string_view priority) {
-  TRY_ASSIGN(mask, flag_value("-p", parse_level_filter(priority)));
+  TRY_ASSIGN(mask, flag_value("--level", parse_level_filter(priority)));
   const auto lowest = static_cast<std::uint8_t>(std::countr_zero(mask));
   const auto highest = static_cast<std::uint8_t>(std::bit_width(mask) - 1);
   return fmt::format("level:{}..{}", level_name(Level{lowest}), level_name(Level{highest}));
@@ -113,7 +113,7 @@ void FilterFlags::declare(CLI::App& command) {
   command.add_option(
       "--query", query,
       "Only records that match, such as 'level:>=warn (timeout OR refused) -host:web1'");
-  command.add_option("-p,--priority", priority, "This level and above, or a range: info..error");
+  command.add_option("-l,--level", priority, "This level and above, or a range: info..error");
   command
       .add_option("-g,--grep", grep,
                   "Only records whose text matches this RE2 pattern, or another -g")

@@ -50,18 +50,18 @@ A stream is a named log. It consists of shards; records with the same key are in
 their order.
 
 Examples:
-  logctl streams create app --shards 8 --retention 30d
+  logctl streams add app --shards 8 --retention 30d
   logctl streams ls -o json
   logctl streams describe app           # groups, offsets and sizes of its shards
   logctl streams set app --retention 1d
   logctl streams trim app --before 2h   # deletes the records older than two hours
-  logctl streams delete app
+  logctl streams rm app
   logctl streams undo app               # returns it, or cancels a lower retention)";
 
 constexpr const char* kStreamsCreateHelp = R"(
 Examples:
-  logctl streams create app --shards 8 --retention 30d --retention-bytes 100GiB
-  logctl streams create prices --compact
+  logctl streams add app --shards 8 --retention 30d --retention-bytes 100GiB
+  logctl streams add prices --compact
 
 The oldest records are deleted when they are older than --retention, or when the stream is larger
 than --retention-bytes.
@@ -125,9 +125,9 @@ purges them at once. Prompts for the stream name. If standard input is not a ter
 required.
 
 Examples:
-  logctl streams delete app
-  logctl streams delete app --now --yes
-  logctl streams delete app~4718592 --now   # purges a stream that is already deleted)";
+  logctl streams rm app
+  logctl streams rm app --now --yes
+  logctl streams rm app~4718592 --now   # purges a stream that is already deleted)";
 
 constexpr const char* kStreamsUndoHelp = R"(
 Cancels the lower retention that is pending for a stream, or returns a deleted stream with its
@@ -456,10 +456,10 @@ Outcome run_streams_set(Session& session, const StreamsSetOptions& options) {
 const char* why_no_streams(const Session& session) {
   const auto& access = session.global.access;
   if (!access.login && access.jwt_file.empty()) {
-    return "no streams yet; create one with 'logctl streams create NAME'";
+    return "no streams yet; create one with 'logctl streams add NAME'";
   }
   return "no streams that you may see; 'logctl whoami' shows your permissions, and 'logctl "
-         "streams create NAME' creates a stream";
+         "streams add NAME' creates a stream";
 }
 
 std::vector<std::string> list_cells(const StreamDescription& stream, Zone zone) {
@@ -635,7 +635,7 @@ Outcome run_streams_delete(Session& session, const StreamsDeleteOptions& options
       fmt::format("stream {} is {}", stream.name, options.now ? "purged" : "deleted"));
   if (const std::optional<DeletedStream>& hidden = *deleted) {
     session.terminal.status(
-        fmt::format("until {}, 'logctl streams undo {}' returns it; 'logctl streams delete {} "
+        fmt::format("until {}, 'logctl streams undo {}' returns it; 'logctl streams rm {} "
                     "--now' frees its space sooner",
                     short_time(hidden->purged_at, session.global.zone), stream.name, hidden->name));
   }
@@ -691,9 +691,9 @@ struct StreamsArguments {
   std::string output = "table";
 };
 
-// `command` is `create` or `set`.
+// `command` is `add` or `set`.
 void declare_stream_settings(CLI::App& command, StreamsArguments& arguments) {
-  const bool creates = command.get_name() == "create";
+  const bool creates = command.get_name() == "add";
   for (const net::StreamSettingDef& def : net::kStreamSettingsByLevel) {
     command.add_option(std::string(def.flag), arguments.settings[def.name],
                        fmt::format("{}{}", def.help, creates ? def.default_help : ""));
@@ -711,14 +711,13 @@ void declare_stream_settings(CLI::App& command, StreamsArguments& arguments) {
 }
 
 void declare_streams(CLI::App& app, StreamsArguments& arguments) {
-  CLI::App* streams =
-      app.add_subcommand("streams", "Create, list, describe, change, trim, delete streams");
+  CLI::App* streams = app.add_subcommand("streams", "Add, list, change, trim and remove streams");
   streams->require_subcommand(1);
   streams->footer(kStreamsHelp);
   const auto with_output = [&arguments](CLI::App* command) {
     command->add_option("-o,--output", arguments.output, "table or json [table]");
   };
-  CLI::App* create = streams->add_subcommand("create", "Create a stream");
+  CLI::App* create = streams->add_subcommand("add", "Create a stream");
   create
       ->add_option("STREAM", arguments.create.stream,
                    "Stream name: 1 to 249 of [A-Za-z0-9._-], not starting with '-'")
@@ -755,7 +754,7 @@ void declare_streams(CLI::App& app, StreamsArguments& arguments) {
   trim->footer(kStreamsTrimHelp);
   trim->add_flag("-y,--yes", arguments.trim.yes, "Do not ask for confirmation");
   trim->add_flag("--dry-run", arguments.trim.dry_run, "Only show what would be deleted");
-  CLI::App* remove = streams->add_subcommand("delete", "Delete a stream and its records");
+  CLI::App* remove = streams->add_subcommand("rm", "Delete a stream and its records");
   remove->add_option("STREAM", arguments.remove.stream, "The stream")->required();
   remove->footer(kStreamsDeleteHelp);
   remove->add_flag("--now", arguments.remove.now, "Purge the records at once; cannot be undone");
@@ -850,10 +849,10 @@ Result<Action> prepare_trim(const StreamsArguments& arguments, WallTime now) {
 Result<Action> prepare_streams(const CLI::App& streams, const StreamsArguments& arguments,
                                WallTime now) {
   const std::string& name = streams.get_subcommands().front()->get_name();
-  if (name == "create") return prepare_create(arguments);
+  if (name == "add") return prepare_create(arguments);
   if (name == "set") return prepare_set(arguments, now);
   if (name == "trim") return prepare_trim(arguments, now);
-  if (name == "delete") return with_client(run_streams_delete, arguments.remove);
+  if (name == "rm") return with_client(run_streams_delete, arguments.remove);
   if (name == "undo") return with_client(run_streams_undo, arguments.undo);
   TRY_ASSIGN(format, parse_list_format(arguments.output));
   if (name == "ls")

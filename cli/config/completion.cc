@@ -50,7 +50,7 @@ StringList outputs_of(std::string_view command) {
 StringList values_of(const CLI::App& command, const CLI::Option& flag) {
   const std::string name = flag.get_lnames().empty() ? "" : flag.get_lnames().front();
   if (name == "output") return outputs_of(command.get_name());
-  if (name == "priority" || name == "level") {
+  if (name == "level") {
     return {"trace", "debug", "info", "notice", "warn", "error", "critical", "alert", "fatal"};
   }
   if (name == "compress") return {"none", "gzip", "snappy", "lz4", "zstd"};
@@ -117,12 +117,12 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
                                                      {"streams describe", NameKind::kStream},
                                                      {"streams set", NameKind::kStream},
                                                      {"streams trim", NameKind::kStream},
-                                                     {"streams delete", NameKind::kStream},
+                                                     {"streams rm", NameKind::kStream},
                                                      {"shards ls", NameKind::kStream},
                                                      {"shards move", NameKind::kStream},
                                                      {"consumers describe", NameKind::kConsumers},
                                                      {"consumers seek", NameKind::kConsumers},
-                                                     {"consumers delete", NameKind::kConsumers},
+                                                     {"consumers rm", NameKind::kConsumers},
                                                      {"users set", NameKind::kUser},
                                                      {"users rm", NameKind::kUser},
                                                      {"keys add", NameKind::kUser},

@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "cli/config/old_spellings.h"
 #include "raft/base/error.h"
-#include "storage/text/spelling.h"
 
 namespace lignum::cli {
 
@@ -61,11 +61,8 @@ namespace {
 // Maps a command name that other tools use to the equivalent command of logctl.
 std::optional<std::string> synonym(std::string_view argument,
                                    const std::vector<std::string>& commands) {
-  static constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kSynonyms = {
+  static constexpr std::array<std::pair<std::string_view, std::string_view>, 9> kSynonyms = {
       {{"list", "ls"},
-       {"rm", "delete"},
-       {"remove", "delete"},
-       {"delete", "rm"},
        {"remove", "rm"},
        {"show", "describe"},
        {"query", "read"},
@@ -119,7 +116,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
   const std::vector<std::string> commands = command_names(*command);
   if (at < arguments.size() && !commands.empty() && !arguments[at].starts_with("-")) {
     auto nearest = synonym(arguments[at], commands);
-    if (!nearest) nearest = closest_match(arguments[at], commands);
+    if (!nearest) nearest = closest_spelling(arguments[at], commands);
     return Error(Errc::kInvalidArgument,
                  fmt::format("unknown command '{}'{}; {}", arguments[at],
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));
@@ -129,7 +126,7 @@ Error usage_error(const CLI::App& app, const std::vector<std::string>& arguments
     if (argument == "--") break;
     const std::string flag = argument.substr(0, argument.find('='));
     if (!flag.starts_with("--") || std::ranges::find(flags, flag) != flags.end()) continue;
-    const auto nearest = closest_match(flag, flags);
+    const auto nearest = closest_spelling(flag, flags);
     return Error(Errc::kInvalidArgument,
                  fmt::format("unknown flag '{}'{}; {}", flag,
                              nearest ? fmt::format("; did you mean '{}'?", *nearest) : "", help));

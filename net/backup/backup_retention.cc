@@ -146,7 +146,7 @@ class Needs {
 std::string describe_hold(const BackupRepository& repository, const std::string& heir) {
   return fmt::format(
       "cluster {0} was restored from these backups, and holds them until it has copied their tier. "
-      "If it is gone, run 'logctl backups delete' for it. Delete the file {1}/holds/{0} only if it "
+      "If it is gone, run 'logctl backups rm' for it. Delete the file {1}/holds/{0} only if it "
       "has no backups left, or has logged 'the tier is copied'",
       heir, repository.cluster());
 }

@@ -48,7 +48,7 @@ std::unexpected<Error> not_the_owner(std::string_view why) {
       fmt::format("the tier belongs to another copy of this cluster, or to its state before "
                   "a rollback ({}), so nothing is backed up or offloaded. If this is a "
                   "clone, remove its backup.url. If it is the copy to keep, stop the others "
-                  "and run 'logctl backups create URL --claim'",
+                  "and run 'logctl backups add URL --claim'",
                   why));
 }
 
@@ -154,7 +154,7 @@ Result<void> TierPublisher::check_not_elsewhere(const schema::ObjectName& sublis
     return fail(
         Errc::kUnavailable,
         fmt::format("{}; copy the files from the previous backup.url, or restore their deleted "
-                    "versions. If they are lost, run 'logctl backups create --accept-loss'",
+                    "versions. If they are lost, run 'logctl backups add --accept-loss'",
                     kTierIsElsewhere));
   }
   if (!deps_.options.accepted_losses->contains(kWholeTier))
@@ -203,7 +203,7 @@ bool TierPublisher::on_loss(GroupId group, const schema::BundleRecord& lost, con
     damage.summary = is_lost
                          ? fmt::format(
                                "records {} are lost ({}); if they cannot be recovered, run 'logctl "
-                               "backups create --accept-loss'",
+                               "backups add --accept-loss'",
                                period, cause.message())
                          : fmt::format("records {} cannot be read: {}", period, cause.message());
   }

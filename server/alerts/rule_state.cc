@@ -115,7 +115,7 @@ class Totals {
       if (times_.evaluation - oldest.key() < kScrapeIntervalMax) {
         doubt =
             "the metric has too many series, and has dropped idle ones that may not have been "
-            "scraped yet; group by fewer fields, or set --expire";
+            "scraped yet; group by fewer fields, or set --expires";
       }
       bytes_ -= label_bytes(oldest.mapped()->first);
       series_.erase(oldest.mapped());

@@ -311,7 +311,7 @@ std::string DiskLimit::warning() const {
       "yet. Appends continue until the disk is full; allow more with 'logctl streams set STREAM "
       "--evict after:DURATION', or extend the disk. Tiered streams need a recent backup "
       "and a working store instead, and a deleted stream that is tiered or compacted needs 'logctl "
-      "streams delete NAME~ID --now'",
+      "streams rm NAME~ID --now'",
       human_bytes(used_), human_bytes(size_.limit), human_bytes(plan_.protected_bytes),
       human_bytes(plan_.young_bytes));
 }

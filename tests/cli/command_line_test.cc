@@ -360,7 +360,7 @@ TEST(CommandLine, TailParsesTimesLevelsAndPatterns) {
                                      "now",
                                      "--range-by",
                                      "append-time",
-                                     "-p",
+                                     "-l",
                                      "warn",
                                      "-g",
                                      "time.*out",
@@ -473,8 +473,9 @@ TEST(CommandLine, BenchAcceptsLists) {
   EXPECT_EQ(append.matrix.rate, 1000.0);
   EXPECT_FALSE(append.baseline);
   EXPECT_TRUE(append.verify);
-  const auto limit = bench_baseline_options(
-      {"bench", "baseline", "-d", "/x", "--replicas", "3", "--files", "8", "--no-preallocate"});
+  const auto limit =
+      bench_baseline_options({"bench", "baseline", "--baseline-dir", "/x", "--replicas", "3",
+                              "--files", "8", "--no-preallocate"});
   EXPECT_EQ(limit.directory, "/x");
   EXPECT_EQ(limit.replicas, 3U);
   EXPECT_THAT(limit.matrix.groups, ElementsAre(8));
@@ -508,14 +509,13 @@ TEST(CommandLine, ExpectOffsetConflictsWithTee) {
 
 TEST(CommandLine, UnknownArgumentSuggestsClosestMatch) {
   EXPECT_THAT(parse_error_of({"tial", "app"}), HasSubstr("did you mean 'tail'?"));
-  EXPECT_THAT(parse_error_of({"streams", "craete", "app"}), HasSubstr("did you mean 'create'?"));
+  EXPECT_THAT(parse_error_of({"streams", "craete", "app"}), HasSubstr("did you mean 'add'?"));
   EXPECT_THAT(parse_error_of({"tail", "app", "--folow"}), HasSubstr("did you mean '--follow'?"));
   EXPECT_THAT(parse_error_of({"tail", "app", "--endpoint=x"}),
               HasSubstr("did you mean '--endpoints'?"));
   EXPECT_THAT(parse_error_of({"streams", "list"}), HasSubstr("did you mean 'ls'?"));
   EXPECT_THAT(parse_error_of({"query", "{app=\"x\"}"}), HasSubstr("did you mean 'read'?"));
-  EXPECT_THAT(parse_error_of({"streams", "rm", "app"}), HasSubstr("did you mean 'delete'?"));
-  EXPECT_THAT(parse_error_of({"contexts", "delete", "app"}), HasSubstr("did you mean 'rm'?"));
+  EXPECT_THAT(parse_error_of({"contexts", "remove", "app"}), HasSubstr("did you mean 'rm'?"));
   EXPECT_THAT(parse_error_of({"xyzzy"}), Not(HasSubstr("did you mean")));
   EXPECT_THAT(parse_error_of({"streams", "create", "-x"}), HasSubstr("unknown flag '-x'"));
   EXPECT_THAT(parse_error_of({"-v"}), HasSubstr("unknown flag '-v'"));
@@ -575,7 +575,7 @@ TEST(CommandLine, HelpCommandMatchesHelpFlag) {
   EXPECT_EQ(text({"help", "streams", "create"}), text({"streams", "create", "--help"}));
   EXPECT_THAT(text({"help"}), HasSubstr("append"));
   EXPECT_THAT(parse_error_of({"help", "appnd"}), HasSubstr("did you mean 'append'?"));
-  EXPECT_THAT(parse_error_of({"streams", "creat", "--help"}), HasSubstr("did you mean 'create'?"));
+  EXPECT_THAT(parse_error_of({"streams", "creat", "--help"}), HasSubstr("did you mean 'add'?"));
   EXPECT_EQ(text({"help", "append", "app"}), text({"append", "--help"}));
 }
 
@@ -641,10 +641,10 @@ TEST(Completion, EveryOfferedValueIsAccepted) {
 TEST(Completion, OffersCommandsAndFlags) {
   EXPECT_THAT(complete_arguments({""}), IsSupersetOf({"append", "tail", "streams", "bench"}));
   EXPECT_THAT(complete_arguments({"st"}), IsSupersetOf({"streams", "stat"}));
-  EXPECT_THAT(complete_arguments({"streams", ""}), IsSupersetOf({"create", "ls", "delete"}));
+  EXPECT_THAT(complete_arguments({"streams", ""}), IsSupersetOf({"add", "ls", "rm"}));
   EXPECT_THAT(complete_arguments({"tail", "--fo"}), IsSupersetOf({"--follow", "--format"}));
   EXPECT_THAT(complete_arguments({"tail", "--end"}), Contains("--endpoints"));
-  EXPECT_THAT(complete_arguments({"-e", "a:1", "-q", "streams", "cr"}), ElementsAre("create"));
+  EXPECT_THAT(complete_arguments({"-e", "a:1", "-q", "streams", "a"}), ElementsAre("add"));
   EXPECT_THAT(complete_arguments({"tail", ""}), ElementsAre());
 }
 

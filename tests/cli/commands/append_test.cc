@@ -58,7 +58,7 @@ TEST_F(CommandTest, AppendToMissingStreamSuggestsCreate) {
   const Run done = append("x\n");
   ASSERT_FALSE(done.outcome);
   EXPECT_EQ(done.outcome.error().code(), Errc::kNotFound);
-  EXPECT_THAT(done.outcome.error().message(), HasSubstr("logctl streams create app"));
+  EXPECT_THAT(done.outcome.error().message(), HasSubstr("logctl streams add app"));
   AppendOptions options;
   options.create = true;
   EXPECT_EQ(append("x\n", options).outcome, ExitCode::kOk);
@@ -347,14 +347,14 @@ TEST_F(CommandTest, ConditionalAppendCreatesStreamOnRequest) {
   options.stream = "new/0";
   options.expected_offset = 0;
   EXPECT_THAT(append("a\n", options).outcome.error().message(),
-              HasSubstr("logctl streams create new'"));
+              HasSubstr("logctl streams add new'"));
   options.create = true;
   options.expected_offset = 5;
   EXPECT_EQ(append("a\n", options).outcome.error().code(), Errc::kOffsetMismatch);
   options.expected_offset = 0;
   options.stream = "new/2";
   EXPECT_THAT(append("a\n", options).outcome.error().message(),
-              HasSubstr("logctl streams create new --shards 3'"));
+              HasSubstr("logctl streams add new --shards 3'"));
   EXPECT_THAT(client_.streams, IsEmpty());
   options.stream = "new/0";
   EXPECT_EQ(append("a\n", options).outcome, ExitCode::kOk);

@@ -514,7 +514,7 @@ TEST_F(Cli, ReadTimesOutWhenNodeHangs) {
 TEST_F(Cli, ErrorsHaveExitCodesAndAdvice) {
   const auto unknown = logctl({"append", "nothing"}, "x\n");
   EXPECT_EQ(unknown.exit_code, kNotFound);
-  EXPECT_THAT(unknown.err, HasSubstr("streams create nothing"));
+  EXPECT_THAT(unknown.err, HasSubstr("streams add nothing"));
   EXPECT_EQ(logctl({"read", "nothing"}).exit_code, kNotFound);
   EXPECT_EQ(logctl({"fly"}).exit_code, kUsage);
   EXPECT_EQ(logctl({"read", "app", "--fly"}).exit_code, kUsage);

@@ -61,7 +61,7 @@ class TestUndo:
         wait_until(lambda: node.run_logctl("read", "busy").stdout, "the writer creates the stream")
         assert_refused(node, "streams undo busy", "--replace")
         assert_refused(node, "streams delete busy --now --yes",
-                       "purge it with 'logctl streams delete busy~")
+                       "purge it with 'logctl streams rm busy~")
         advice = node.run_logctl("streams", "undo", "busy", "--replace").stderr
         [interim] = deleted(node, "busy")
         assert f"logctl read {interim} -o json | logctl append busy --records" in advice
