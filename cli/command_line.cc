@@ -5,10 +5,13 @@
 #include <CLI/Error.hpp>
 #include <CLI/Formatter.hpp>
 #include <algorithm>
+#include <array>
 #include <expected>
 #include <map>
 #include <memory>
+#include <ranges>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -28,6 +31,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kGlobalHelp = R"(
+The verbs are the same everywhere: add, ls, describe, set and rm.
 Offsets are per shard: use STREAM/SHARD wherever an offset is required.
 Exit status: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
 (nothing was changed), 6 conflict, 7 local I/O error or corruption, 8 outcome unknown (the change
@@ -37,6 +41,27 @@ LOGCTL_LOGIN, LOGCTL_CONTEXT, the current context ('logctl contexts use'), 127.0
 Credentials, in order of precedence: --token-file, --login-file or --jwt-file, --context,
 LOGCTL_LOGIN (a connection string), LOGCTL_JWT_FILE, LOGCTL_CONTEXT, the current context
 ('logctl login').)";
+
+// The commands under one heading of `logctl --help`, separated by spaces.
+struct CommandGroup {
+  const char* heading;
+  std::string_view commands;
+};
+
+// CLI11 prints the headings, and the commands under each, in the order of command_list.h.
+// NOLINTBEGIN(modernize-use-designated-initializers): a table
+constexpr std::array<CommandGroup, 9> kCommandGroups = {{
+    {"Input commands", "append follow"},
+    {"Search commands", "read tail count searches"},
+    {"Stream commands", "streams policies consumers ingest-rules erase"},
+    {"Alerting commands", "alerts receivers metrics"},
+    {"Access commands", "login logout whoami contexts users roles sso audit"},
+    {"Configuration commands", "apply export settings"},
+    {"Cluster commands", "cluster nodes groups shards balance backups"},
+    {"Diagnostic commands", "status ready stat verify bench"},
+    {"Other commands", "kubernetes completion version"},
+}};
+// NOLINTEND(modernize-use-designated-initializers)
 
 // The parser for one command line, with the global flags and all commands declared.
 class CommandTree {
@@ -51,6 +76,11 @@ class CommandTree {
 #define LOGCTL_ADD_COMMAND(factory) add(factory());
     LOGCTL_COMMANDS(LOGCTL_ADD_COMMAND)
 #undef LOGCTL_ADD_COMMAND
+    for (const CommandGroup& group : kCommandGroups) {
+      for (const auto name : std::views::split(group.commands, ' ')) {
+        app_.get_subcommand(std::string(name.begin(), name.end()))->group(group.heading);
+      }
+    }
   }
 
   [[nodiscard]] CLI::App& app() { return app_; }
