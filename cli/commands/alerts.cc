@@ -313,6 +313,13 @@ Outcome run_backtest(Session& session, const AlertsOptions& options) {
   return ExitCode::kFailed;
 }
 
+Result<json::array> receivers_as_json(Session& session) {
+  Alerts request;
+  request.set_action(Alerts::LIST_RECEIVERS);
+  TRY_ASSIGN(reply, call_alerts(session, request));
+  return array_in(reply, "receivers");
+}
+
 Outcome run_receivers_list(Session& session, const AlertsOptions& options) {
   TRY_ASSIGN(reply, call_alerts(session, options.request));
   const json::array& receivers = array_in(reply, "receivers");
@@ -695,6 +702,7 @@ void declare_receivers(CLI::App& app) {
     add_text_flag(*command, "--slack", "The URL of an incoming webhook of Slack");
   }
   add_list_format(*receivers.add_subcommand("ls", "List the receivers"));
+  declare_describe(receivers, "RECEIVER", "Show a receiver, without its URL");
   add_named(receivers, "test", "Send a test alert, and show whether it was accepted");
   add_restriction_flags(add_named(receivers, "restrict", "Set whose rules may notify a receiver"));
   add_removal(receivers, "Delete a receiver");
@@ -813,6 +821,7 @@ class AlertsCommand final : public Command {
       return with_client(run_rules_list, options);
     }
     if (name == "describe") {
+      if (family == "receivers") return prepare_describe(command, receivers_as_json);
       request.set_action(Alerts::GET);
       return with_client(run_rule_describe, options);
     }

@@ -25,6 +25,7 @@
 #include "cli/commands/cluster_finalize.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/nodes.h"
 #include "cli/config/cluster_access.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
@@ -222,26 +223,6 @@ void ClusterChanges::update_streams(const std::vector<StreamDescription>& stream
 
 namespace {
 
-std::string table_of(const std::vector<NodeView>& nodes, const std::vector<Problem>& problems) {
-  const std::vector<GroupView> groups = groups_of(nodes);
-  Table table(
-      {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADERS", "LAG", "DISK FREE", "UP", "VERSION"});
-  for (const NodeView& node : nodes) {
-    const std::string id = std::to_string(node.member.node.value());
-    const std::string state = node_state(node, nodes, problems);
-    if (!node.stat) {
-      table.add({id, node.member.address, state, "-", "-", "-", "-", "-", "-"});
-      continue;
-    }
-    const NodeStat& stat = *node.stat;
-    table.add({id, node.member.address, state, std::to_string(groups_held(node)),
-               std::to_string(groups_led(node, groups)),
-               std::to_string(entries_behind(node, nodes)), human_bytes(stat.disk_free_bytes),
-               human_duration(stat.uptime), stat.version});
-  }
-  return table.text();
-}
-
 std::string status_text(const std::vector<NodeView>& nodes, const std::vector<Problem>& problems) {
   std::string text = tolerance_summary(nodes) + "\n";
   if (const NodeBackupStat* const newest = newest_backup(nodes)) {
@@ -260,7 +241,7 @@ std::string status_text(const std::vector<NodeView>& nodes, const std::vector<Pr
   if (starting > 0) text += fmt::format("{} new groups are starting\n", starting);
   for (const Problem& problem : problems) text += "\n" + problem.text();
   if (!problems.empty()) text += "\nSee docs/operating/troubleshooting.md for each code.\n";
-  return text + "\n" + table_of(nodes, problems);
+  return text + "\n" + nodes_table(nodes, problems);
 }
 
 ExitCode show_status(const Session& session, const std::vector<ClusterMember>& members,

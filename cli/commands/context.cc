@@ -37,7 +37,7 @@ Examples:
   logctl contexts use prod
   logctl --context prod tail app)";
 
-enum class ContextAction : std::uint8_t { kList, kUse, kAdd, kDescribe, kRemove };
+enum class ContextAction : std::uint8_t { kList, kUse, kAdd, kSet, kDescribe, kRemove };
 
 struct ContextOptions {
   ContextAction action = ContextAction::kList;
@@ -77,7 +77,8 @@ void list_contexts(Terminal& terminal, const Contexts& contexts, ListFormat form
 
 // Applies the change. Returns a message prefix that describes an addition, or an empty string.
 Result<std::string> change_context(const ContextOptions& options, Contexts& contexts) {
-  if (options.action == ContextAction::kAdd) {
+  if (options.action != ContextAction::kAdd) TRY(find_context(contexts, options.name));
+  if (options.action == ContextAction::kAdd || options.action == ContextAction::kSet) {
     TRY_ASSIGN(endpoints, parse_endpoints(options.endpoints));
     if (options.name.empty()) return fail(Errc::kInvalidArgument, "a context needs a name");
     const auto before = contexts.by_name.find(options.name);
@@ -91,7 +92,6 @@ Result<std::string> change_context(const ContextOptions& options, Contexts& cont
     if (!contexts.current) contexts.current = options.name;
     return done;
   }
-  TRY(find_context(contexts, options.name));
   if (options.action == ContextAction::kUse) {
     contexts.current = options.name;
   } else {
@@ -140,6 +140,9 @@ class ContextCommand final : public Command {
     add->add_option("NAME", options_.name, "The context; the first one becomes current")
         ->required();
     add->add_option("ENDPOINTS", options_.endpoints, "HOST:PORT,... of its nodes")->required();
+    CLI::App* set = context->add_subcommand("set", "Change the endpoints of a context");
+    set->add_option("NAME", options_.name, "The context")->required();
+    set->add_option("ENDPOINTS", options_.endpoints, "HOST:PORT,... of its nodes")->required();
     context->add_subcommand("describe", "Show the endpoints of a context")
         ->add_option("NAME", options_.name, "The context [the current one]");
     context->add_subcommand("rm", "Remove a context")
@@ -154,6 +157,7 @@ class ContextCommand final : public Command {
     options.format = format;
     if (name == "use") options.action = ContextAction::kUse;
     if (name == "add") options.action = ContextAction::kAdd;
+    if (name == "set") options.action = ContextAction::kSet;
     if (name == "describe") options.action = ContextAction::kDescribe;
     if (name == "rm") options.action = ContextAction::kRemove;
     return [options](Runtime& runtime) {

@@ -11,7 +11,6 @@
 #include <array>
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 #include <memory>
 #include <optional>
@@ -181,14 +180,9 @@ Outcome run_documents_list(Session& session, const DocumentOptions& options) {
   return ExitCode::kOk;
 }
 
-Outcome run_search_describe(Session& session, const DocumentOptions& options) {
-  TRY_ASSIGN(search, find_document(session.client, DocumentKind::kSearch, options.id));
-  Table table({"id", cell_in(search, "id")});
-  for (const auto& [member, value] : search) {
-    if (member != "id") table.add({std::string(member), json_cell(value)});
-  }
-  session.terminal.data(options.format == ListFormat::kJson ? json::serialize(search) + "\n"
-                                                            : table.text());
+Outcome run_document_describe(Session& session, const DocumentOptions& options) {
+  TRY_ASSIGN(document, find_document(session.client, options.family->kind, options.id));
+  print_members(session.terminal, document, options.format);
   return ExitCode::kOk;
 }
 
@@ -300,6 +294,7 @@ CLI::App& declare_documents(CLI::App& app, const DocumentFamily& family, const c
     add_text_flag(add, names, std::string(flag.help));
   }
   add_list_format(*parent.add_subcommand("ls", fmt::format("List the {}", family.name)));
+  add_list_format(add_document_command(parent, family, "describe", "Show"));
   add_document_command(parent, family, "rm", "Delete")
       .add_flag("-y,--yes")
       ->description("Do not ask for confirmation");
@@ -312,7 +307,6 @@ class DocumentsCommand final : public Command {
     declare_documents(app, kPolicyFamily, "Manage the default settings of new streams")
         .footer(kPoliciesHelp);
     CLI::App& searches = declare_documents(app, kSearchFamily, "Save and share searches");
-    add_list_format(add_document_command(searches, kSearchFamily, "describe", "Show"));
     searches.footer(kSearchesHelp);
     CLI::App& add = *searches.get_subcommand("add");
     CLI::App& set = *searches.get_subcommand("set");
@@ -337,7 +331,7 @@ class DocumentsCommand final : public Command {
                                   .format = format,
                                   .confirmed = value_given(command, "--yes").has_value()};
     if (name == "ls") return with_client(run_documents_list, options);
-    if (name == "describe") return with_client(run_search_describe, options);
+    if (name == "describe") return with_client(run_document_describe, options);
     if (name == "rm") return with_client(run_document_remove, options);
     if (options.changes.empty()) {
       return fail(

@@ -106,6 +106,15 @@ Outcome run_ingest_rule_add(Session& session, const IngestRuleChange& options) {
   return ExitCode::kOk;
 }
 
+// Empty streams or an empty query in `options` keep those of the stored rule.
+Outcome run_ingest_rule_set(Session& session, const IngestRuleChange& options) {
+  TRY_ASSIGN(document, get_document(session.client, DocumentKind::kIngestRule, options.rule.name));
+  TRY_ASSIGN(rule, ingest::ingest_rule_from_json(document));
+  if (!options.rule.streams.empty()) rule.streams = options.rule.streams;
+  if (!options.rule.query.empty()) rule.query = options.rule.query;
+  return run_ingest_rule_add(session, {.rule = rule, .replace = true, .yes = options.yes});
+}
+
 Outcome run_ingest_rule_remove(Session& session, const std::string& name) {
   const auto removed = remove_document(session.client, DocumentKind::kIngestRule, name);
   if (!removed) return explain(removed.error(), ingest_rule_change_of(name, "removed"));
@@ -332,8 +341,14 @@ class IngestRulesCommand final : public Command {
     add->add_flag("--drop", change_.rule.drop, "Discard the records that match the filter");
     add->add_flag("--replace", change_.replace, "Replace the rule if it exists");
     add->add_flag("-y,--yes", change_.yes, "Do not ask for confirmation of --drop");
+    CLI::App* set = rules->add_subcommand("set", "Change the streams or the query of a rule");
+    set->add_option("RULE", change_.rule.name, "The rule")->required();
+    set->add_option("--streams", streams_, "Names or prefixes, separated by commas");
+    set->add_option("--query", change_.rule.query, "A filter, stages, or both");
+    set->add_flag("-y,--yes", change_.yes, "Do not ask for confirmation if the rule drops records");
     rules->add_subcommand("ls", "List the rules")
         ->add_option("-o,--output", output_, "table or json [table]");
+    declare_describe(*rules, "RULE", "Show a rule");
     rules->add_subcommand("rm", "Remove a rule")
         ->add_option("RULE", change_.rule.name, "The rule")
         ->required();
@@ -356,11 +371,20 @@ class IngestRulesCommand final : public Command {
       return with_client(run_ingest_rule_list, format);
     }
     if (command == "rm") return with_client(run_ingest_rule_remove, change_.rule.name);
-    if (command == "add") {
+    if (command == "describe") {
+      return prepare_describe(*parsed.get_subcommands().front(), [](Session& session) {
+        return list_documents(session.client, DocumentKind::kIngestRule);
+      });
+    }
+    if (command == "set" && streams_.empty() && change_.rule.query.empty()) {
+      return fail(Errc::kInvalidArgument, "nothing to change; give --streams or --query");
+    }
+    if (command == "add" || command == "set") {
       IngestRuleChange options = change_;
       for (const auto stream : std::views::split(streams_, ',')) {
         options.rule.streams.emplace_back(stream.begin(), stream.end());
       }
+      if (command == "set") return with_client(run_ingest_rule_set, std::move(options));
       TRY(ingest::check_ingest_rule(options.rule.query, options.rule.drop));
       return with_client(run_ingest_rule_add, std::move(options));
     }

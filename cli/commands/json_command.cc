@@ -12,9 +12,15 @@
 #include <ranges>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/config/session.h"
+#include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
+#include "raft/base/error.h"
+#include "storage/text/encoding.h"
 #include "storage/text/utf8.h"
 
 namespace lignum::cli {
@@ -84,6 +90,52 @@ std::string cell_in(const json::value& object, std::string_view name, std::strin
 
 void print_json_lines(Terminal& terminal, const json::array& values) {
   for (const json::value& value : values) terminal.data(json::serialize(value) + "\n");
+}
+
+void print_members(Terminal& terminal, const json::object& object, ListFormat format) {
+  if (format == ListFormat::kJson) return terminal.data(json::serialize(object) + "\n");
+  std::optional<Table> table;
+  for (const auto& [member, value] : object) {
+    // In a single cell, it would be unclear where one object of a list ends.
+    const bool has_objects =
+        value.is_array() && !value.get_array().empty() && value.get_array().front().is_object();
+    for (const json::value& each : has_objects ? value.get_array() : json::array(1, value)) {
+      std::vector<std::string> row = {std::string(member), json_cell(each)};
+      if (table) {
+        table->add(std::move(row));
+      } else {
+        table.emplace(std::move(row));
+      }
+    }
+  }
+  if (table) terminal.data(table->text());
+}
+
+void declare_describe(CLI::App& noun, const std::string& argument, const std::string& help) {
+  CLI::App& command = add_list_format(*noun.add_subcommand("describe", help));
+  add_text_flag(command, argument, fmt::format("As shown by 'logctl {} ls'", noun.get_name()))
+      ->required();
+}
+
+Result<Action> prepare_describe(const CLI::App& command, Result<json::array> (*list)(Session&),
+                                const char* key) {
+  TRY_ASSIGN(format, parse_list_format(value_given(command, "--output").value_or("table")));
+  const CLI::Option& argument = *command.get_options(&CLI::Option::get_positional).front();
+  const std::string name = argument.results().back();
+  const std::string missing =
+      fmt::format("there is no {} '{}'; 'logctl {} ls' lists them",
+                  ascii_lowercase(argument.get_name()), name, command.get_parent()->get_name());
+  return [=](Runtime& runtime) {
+    return run_with_client(runtime, [&](Session& session) -> Outcome {
+      TRY_ASSIGN(objects, list(session));
+      for (const json::value& object : objects) {
+        if (cell_in(object, key) != name) continue;
+        print_members(session.terminal, object.as_object(), format);
+        return ExitCode::kOk;
+      }
+      return fail(Errc::kNotFound, missing);
+    });
+  };
 }
 
 }  // namespace lignum::cli

@@ -5,13 +5,17 @@
 
 #include <CLI/App.hpp>
 #include <boost/json/array.hpp>
+#include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "cli/commands/command.h"
+#include "cli/config/session.h"
 #include "cli/output/terminal.h"
+#include "raft/base/error.h"
 
 namespace lignum::cli {
 
@@ -37,5 +41,16 @@ CLI::App& add_list_format(CLI::App& command);
 [[nodiscard]] std::string cell_in(const boost::json::value& object, std::string_view name,
                                   std::string_view otherwise = "-");
 void print_json_lines(Terminal& terminal, const boost::json::array& values);
+// Prints an object as one line of JSON, or as a table with a row for each member.
+void print_members(Terminal& terminal, const boost::json::object& object, ListFormat format);
+
+// The `describe` of a noun whose `ls -o json` has all there is to show. `argument` names one of its
+// objects in capitals, such as "USER".
+void declare_describe(CLI::App& noun, const std::string& argument, const std::string& help);
+// Returns the action of that `command`. It prints the object of `list` whose member `key` equals
+// the argument, or fails with kNotFound.
+[[nodiscard]] Result<Action> prepare_describe(const CLI::App& command,
+                                              Result<boost::json::array> (*list)(Session&),
+                                              const char* key = "name");
 
 }  // namespace lignum::cli

@@ -1,11 +1,14 @@
-// `logctl nodes` cordons, drains or removes a node, or changes its log level. `logctl groups` adds
-// data groups.
+// `logctl nodes` lists the nodes, cordons, drains or removes one, or changes its log level.
+// `logctl groups` lists and adds Raft groups.
+
+#include "cli/commands/nodes.h"
 
 #include <fmt/format.h>
 
 #include <CLI/App.hpp>
 #include <algorithm>
 #include <array>
+#include <boost/json/array.hpp>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -19,6 +22,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/json_command.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -38,6 +42,7 @@ namespace {
 
 constexpr const char* kNodesHelp = R"(
 Examples:
+  logctl nodes ls
   logctl nodes log-level debug          # until the node restarts
   logctl nodes cordon 2                 # other nodes lead its groups; no data moves
   logctl nodes drain 2 --dry-run        # what would move
@@ -85,6 +90,45 @@ struct NodeChangeOptions {
 struct GroupsAddOptions {
   std::uint32_t count = 0;
 };
+
+Result<std::vector<NodeView>> query_members(Session& session) {
+  TRY_ASSIGN(members, session.client.members());
+  TRY_ASSIGN(own, session.client.stat());
+  return query_all_nodes(members, own.cluster_id, session.global.access.client());
+}
+
+Result<boost::json::array> nodes_as_json(Session& session) {
+  TRY_ASSIGN(nodes, query_members(session));
+  return array_in(json_status(nodes, find_problems(nodes)), "nodes");
+}
+
+// Unlike `status`, this succeeds whatever the state of the nodes is.
+Outcome run_nodes_list(Session& session, const ListFormat& format) {
+  TRY_ASSIGN(nodes, query_members(session));
+  const std::vector<Problem> problems = find_problems(nodes);
+  if (format == ListFormat::kJson) {
+    print_json_lines(session.terminal, array_in(json_status(nodes, problems), "nodes"));
+  } else {
+    session.terminal.data(nodes_table(nodes, problems));
+  }
+  return ExitCode::kOk;
+}
+
+Outcome run_groups_list(Session& session, const ListFormat& format) {
+  TRY_ASSIGN(nodes, query_members(session));
+  const boost::json::array groups = array_in(json_cluster(nodes, groups_of(nodes)), "groups");
+  if (format == ListFormat::kJson) {
+    print_json_lines(session.terminal, groups);
+    return ExitCode::kOk;
+  }
+  Table table({"GROUP", "LEADER", "VOTERS", "REACHABLE"});
+  for (const auto& group : groups) {
+    table.add({cell_in(group, "group"), cell_in(group, "leader"), cell_in(group, "voter_count"),
+               cell_in(group, "reachable_voters")});
+  }
+  session.terminal.data(table.text());
+  return ExitCode::kOk;
+}
 
 Outcome run_log_level(Session& session, const LogLevelOptions& options) {
   const auto previous = session.client.set_log_level(options.level);
@@ -262,32 +306,38 @@ Outcome run_groups_add(Session& session, const GroupsAddOptions& options) {
 class NodesCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* nodes =
-        app.add_subcommand("nodes", "Cordon, drain or remove a node, or set its log level");
+    CLI::App* nodes = app.add_subcommand("nodes", "List, cordon, drain and remove nodes");
     nodes->require_subcommand(1);
     nodes->footer(kNodesHelp);
+    add_list_format(*nodes->add_subcommand("ls", "List the nodes with their state"));
+    declare_describe(*nodes, "NODE", "Show the state of a node");
     nodes->add_subcommand("log-level", "Change the log level of a node until it restarts")
         ->add_option("LEVEL", log_level_.level, "trace, debug, info, warn or error")
         ->required();
     for (const NodeSubcommand& each : kNodeSubcommands) {
       CLI::App* change = nodes->add_subcommand(each.name, each.help);
-      change->add_option("NODE", node_, "The node ID, as shown by 'logctl cluster status'")
-          ->required();
+      change->add_option("NODE", node_, "The node ID, as shown by 'logctl nodes ls'")->required();
     }
     nodes->get_subcommand("drain")->add_flag("--dry-run", dry_run_,
                                              "Only print which replicas would move");
     nodes->get_subcommand("rm")->add_flag("-y,--yes", yes_, "Do not ask for confirmation");
-    CLI::App* groups = app.add_subcommand("groups", "Add data groups to the cluster");
+    CLI::App* groups = app.add_subcommand("groups", "List the Raft groups, or add data groups");
     groups->require_subcommand(1);
     groups->footer(kGroupsHelp);
+    add_list_format(*groups->add_subcommand("ls", "List the groups with their leaders"));
     groups->add_subcommand("add", "Add data groups, which then take their share of the load")
         ->add_option("COUNT", groups_, "Number of groups to add")
         ->required();
   }
 
   Result<Action> prepare(const CLI::App& parsed, WallTime /*now*/) const override {
-    if (parsed.get_name() == "groups") return prepare_groups();
-    const std::string& name = parsed.get_subcommands().front()->get_name();
+    const CLI::App& command = *parsed.get_subcommands().front();
+    const std::string& name = command.get_name();
+    const bool of_groups = parsed.get_name() == "groups";
+    TRY_ASSIGN(format, parse_list_format(value_given(command, "--output").value_or("table")));
+    if (name == "ls") return with_client(of_groups ? run_groups_list : run_nodes_list, format);
+    if (of_groups) return prepare_groups();
+    if (name == "describe") return prepare_describe(command, nodes_as_json, "node");
     if (name == "log-level") return with_client(run_log_level, log_level_);
     constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
     TRY_ASSIGN(number, flag_value("NODE", parse_whole_number(node_, kMost)));
@@ -316,6 +366,26 @@ class NodesCommand final : public Command {
 };
 
 }  // namespace
+
+std::string nodes_table(const std::vector<NodeView>& nodes, const std::vector<Problem>& problems) {
+  const std::vector<GroupView> groups = groups_of(nodes);
+  Table table(
+      {"NODE", "ADDRESS", "STATE", "GROUPS", "LEADERS", "LAG", "DISK FREE", "UP", "VERSION"});
+  for (const NodeView& node : nodes) {
+    const std::string id = std::to_string(node.member.node.value());
+    const std::string state = node_state(node, nodes, problems);
+    if (!node.stat) {
+      table.add({id, node.member.address, state, "-", "-", "-", "-", "-", "-"});
+      continue;
+    }
+    const NodeStat& stat = *node.stat;
+    table.add({id, node.member.address, state, std::to_string(groups_held(node)),
+               std::to_string(groups_led(node, groups)),
+               std::to_string(entries_behind(node, nodes)), human_bytes(stat.disk_free_bytes),
+               human_duration(stat.uptime), stat.version});
+  }
+  return table.text();
+}
 
 std::unique_ptr<Command> make_nodes_command() { return std::make_unique<NodesCommand>(); }
 

@@ -4,8 +4,8 @@
 
 #include <CLI/App.hpp>
 #include <algorithm>
+#include <boost/json/array.hpp>
 #include <boost/json/object.hpp>
-#include <boost/json/serialize.hpp>
 #include <chrono>
 #include <memory>
 #include <optional>
@@ -14,6 +14,7 @@
 
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/json_command.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/config/text_file.h"
@@ -115,16 +116,22 @@ boost::json::object json_provider(const net::ProviderSettings& provider) {
   return out;
 }
 
-Outcome run_sso_list(Session& session, const ListFormat& format) {
+Result<boost::json::array> providers_as_json(Session& session) {
   TRY_ASSIGN(list, net::list_providers(session.client));
+  boost::json::array out;
+  for (const net::ProviderSettings& provider : list.providers) {
+    out.emplace_back(json_provider(provider)).as_object()["cluster_key"] = list.cluster_key;
+  }
+  return out;
+}
+
+Outcome run_sso_list(Session& session, const ListFormat& format) {
   if (format == ListFormat::kJson) {
-    for (const net::ProviderSettings& provider : list.providers) {
-      boost::json::object out = json_provider(provider);
-      out["cluster_key"] = list.cluster_key;
-      session.terminal.data(boost::json::serialize(out) + "\n");
-    }
+    TRY_ASSIGN(providers, providers_as_json(session));
+    print_json_lines(session.terminal, providers);
     return ExitCode::kOk;
   }
+  TRY_ASSIGN(list, net::list_providers(session.client));
   if (list.providers.empty()) {
     session.terminal.status("no providers yet; see 'logctl sso --help'");
     return ExitCode::kOk;
@@ -179,6 +186,7 @@ class SsoCommand final : public Command {
     declare_provider(*sso->add_subcommand("set", "Change the specified settings of a provider"));
     sso->add_subcommand("ls", "List the providers")
         ->add_option("-o,--output", output_, "table or json [table]");
+    declare_describe(*sso, "PROVIDER", "Show the settings of a provider");
     CLI::App* remove = sso->add_subcommand("rm", "Remove a provider and its users");
     remove->add_option("PROVIDER", change_.provider.name, "The provider")->required();
     remove->add_flag("-y,--yes", yes_, "Do not ask for confirmation");
@@ -190,6 +198,7 @@ class SsoCommand final : public Command {
       TRY_ASSIGN(format, parse_list_format(output_));
       return with_client(run_sso_list, format);
     }
+    if (command.get_name() == "describe") return prepare_describe(command, providers_as_json);
     if (command.get_name() == "rm") {
       return with_client(run_sso_remove,
                          SsoRemoveOptions{.name = change_.provider.name, .yes = yes_});

@@ -27,6 +27,7 @@
 #include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
+#include "cli/commands/json_command.h"
 #include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
@@ -133,6 +134,11 @@ struct UsersListOptions {
 struct UsersRemoveOptions {
   std::string user;
   bool yes = false;
+};
+
+struct KeyListOptions {
+  std::string user;
+  ListFormat format = ListFormat::kTable;
 };
 
 struct KeyAddOptions {
@@ -353,6 +359,13 @@ Outcome run_users_set(Session& session, const UsersSetOptions& options) {
   return ExitCode::kOk;
 }
 
+Result<json::array> users_as_json(Session& session) {
+  TRY_ASSIGN(users, session.client.list_users());
+  json::array out;
+  for (const User& user : users) out.emplace_back(json_user(user));
+  return out;
+}
+
 Outcome run_users_list(Session& session, const UsersListOptions& options) {
   TRY_ASSIGN(users, session.client.list_users());
   if (options.format == ListFormat::kJson) {
@@ -392,6 +405,17 @@ Outcome run_key_add(Session& session, const KeyAddOptions& options) {
   return explain(made.error(), {.what = fmt::format("a key of user '{}'", options.user),
                                 .done = "created",
                                 .advice = "check with 'logctl users ls'"});
+}
+
+Outcome run_key_list(Session& session, const KeyListOptions& options) {
+  TRY_ASSIGN(users, session.client.list_users());
+  TRY_ASSIGN(user, find_user(users, options.user));
+  if (options.format == ListFormat::kJson) {
+    print_json_lines(session.terminal, array_in(json_user(user), "keys"));
+  } else {
+    session.terminal.data(table_of({user}, session.global.zone));
+  }
+  return ExitCode::kOk;
 }
 
 Outcome run_key_remove(Session& session, const KeyRemoveOptions& options) {
@@ -466,15 +490,26 @@ Outcome run_roles_set(Session& session, const RoleOptions& options) {
   return told;
 }
 
+json::object json_of_role(const User& role) {
+  json::object out = json_user(role);
+  out.erase("keys");
+  out["matches"] = json::array(role.matches.begin(), role.matches.end());
+  return out;
+}
+
+Result<json::array> roles_as_json(Session& session) {
+  TRY_ASSIGN(roles, net::list_roles(session.client));
+  json::array out;
+  for (const User& role : roles) out.emplace_back(json_of_role(role));
+  return out;
+}
+
 Outcome run_roles_list(Session& session, const UsersListOptions& options) {
   TRY_ASSIGN(roles, net::list_roles(session.client));
   Table table({"ROLE", "MATCHES", "WRITES", "READS", "PERMISSIONS"});
   for (const User& role : roles) {
     if (options.format == ListFormat::kJson) {
-      json::object out = json_user(role);
-      out.erase("keys");
-      out["matches"] = json::array(role.matches.begin(), role.matches.end());
-      session.terminal.data(json::serialize(out) + "\n");
+      session.terminal.data(json::serialize(json_of_role(role)) + "\n");
     }
     table.add({role.name, role.matches.empty() ? "-" : role.matches.front(),
                rate_text(role.write_rate), rate_text(role.read_rate), permissions_text(role)});
@@ -653,7 +688,12 @@ Result<UsersSetOptions> changes_of(const UserArguments& arguments, UserSettings 
 }
 
 Result<Action> prepare_key(const CLI::App& key, const UserArguments& arguments) {
-  if (key.get_subcommands().front()->get_name() == "add") {
+  const std::string& name = key.get_subcommands().front()->get_name();
+  if (name == "ls") {
+    TRY_ASSIGN(format, parse_list_format(arguments.output));
+    return with_client(run_key_list, KeyListOptions{.user = arguments.user, .format = format});
+  }
+  if (name == "add") {
     TRY_ASSIGN(expires, key_lifetime_of(arguments));
     return with_client(run_key_add, KeyAddOptions{.user = arguments.user, .expires = expires});
   }
@@ -680,15 +720,19 @@ void UserArguments::declare(CLI::App& app) {
   set->footer(kUsersSetHelp);
   users->add_subcommand("ls", "List users with their permissions and keys")
       ->add_option("-o,--output", output, "table or json [table]");
+  declare_describe(*users, "USER", "Show the permissions, quotas and keys of a user");
   CLI::App* remove = users->add_subcommand("rm", "Remove a user and its keys");
   remove->add_option("USER", user, "The user")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
-  CLI::App* keys = users->add_subcommand("keys", "Add or remove a key of a user");
+  CLI::App* keys = users->add_subcommand("keys", "Add, list and remove the keys of a user");
   keys->require_subcommand(1);
   keys->footer(kUsersKeyHelp);
   CLI::App* add_key = keys->add_subcommand("add", "Add a key and print its connection string");
   add_key->add_option("USER", user, "The user")->required();
   add_key->add_option("--expires", expires, kExpiresHelp);
+  CLI::App* list_keys = keys->add_subcommand("ls", "List the keys of a user");
+  list_keys->add_option("USER", user, "The user")->required();
+  list_keys->add_option("-o,--output", output, "table or json [table]");
   CLI::App* drop = keys->add_subcommand("rm", "Remove a key");
   drop->add_option("USER", user, "The user")->required();
   drop->add_option("NUMBER", key, "The number of the key in 'logctl users ls'")->required();
@@ -711,6 +755,7 @@ void UserArguments::declare_roles(CLI::App& app) {
   add_repeated(set, "--unmatch", unmatches, "Remove a match");
   roles->add_subcommand("ls", "List roles with their matches and permissions")
       ->add_option("-o,--output", output, "table or json [table]");
+  declare_describe(*roles, "ROLE", "Show the permissions, quotas and matches of a role");
   CLI::App* remove = roles->add_subcommand("rm", "Remove a role");
   remove->add_option("ROLE", user, "The role")->required();
   remove->add_flag("-y,--yes", yes, "Do not ask for confirmation");
@@ -721,6 +766,7 @@ Result<Action> UserArguments::prepare(const CLI::App& command) const {
   const std::string& name = change.get_name();
   const bool of_role = command.get_name() == "roles";
   if (name == "keys") return prepare_key(change, *this);
+  if (name == "describe") return prepare_describe(change, of_role ? roles_as_json : users_as_json);
   if (name == "rm")
     return with_client(of_role ? run_roles_remove : run_users_remove,
                        UsersRemoveOptions{.user = user, .yes = yes});

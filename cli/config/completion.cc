@@ -108,7 +108,7 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
   if (command == "consumers seek" && arguments[arguments.size() - 2] != "seek")
     return NameKind::kStream;
   using Row = std::pair<std::string_view, NameKind>;
-  static constexpr std::array<Row, 24> kCommands = {{{"append", NameKind::kStream},
+  static constexpr std::array<Row, 27> kCommands = {{{"append", NameKind::kStream},
                                                      {"follow", NameKind::kStream},
                                                      {"read", NameKind::kStream},
                                                      {"tail", NameKind::kStream},
@@ -124,13 +124,16 @@ NameKind name_at_end(const CLI::App& app, const StringList& arguments) {
                                                      {"consumers seek", NameKind::kConsumers},
                                                      {"consumers rm", NameKind::kConsumers},
                                                      {"users set", NameKind::kUser},
+                                                     {"users describe", NameKind::kUser},
                                                      {"users rm", NameKind::kUser},
+                                                     {"keys ls", NameKind::kUser},
                                                      {"keys add", NameKind::kUser},
                                                      {"keys rm", NameKind::kUser},
                                                      {"login", NameKind::kContext},
                                                      {"logout", NameKind::kContext},
                                                      {"contexts use", NameKind::kContext},
                                                      {"contexts describe", NameKind::kContext},
+                                                     {"contexts set", NameKind::kContext},
                                                      {"contexts rm", NameKind::kContext}}};
   const auto* const found = std::ranges::find(kCommands, command, &Row::first);
   return found == kCommands.end() ? NameKind::kNone : found->second;
