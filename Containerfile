@@ -42,5 +42,5 @@ ENV PATH=/usr/bin \
 USER 65532:65532
 VOLUME /var/lib/lignum
 EXPOSE 7400 7402
-HEALTHCHECK --interval=10s --timeout=5s --start-period=1m CMD ["logctl", "ready"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=1m CMD ["logctl", "ready", "localhost"]
 CMD ["logd"]

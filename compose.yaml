@@ -29,7 +29,7 @@ x-node: &node
     token: {condition: service_completed_successfully}
   # Repeats the check of the image, which Podman omits from images in OCI format.
   healthcheck:
-    test: [CMD, logctl, ready]
+    test: [CMD, logctl, ready, localhost]
     interval: 3s
     timeout: 5s
     start_period: 10m

@@ -41,6 +41,7 @@
 #include "net/backup/runner.h"
 #include "net/backup/sublist.h"
 #include "net/backup/verify.h"
+#include "net/client/admin/cluster_view.h"
 #include "net/client/client.h"
 #include "net/proto/backup.pb.h"
 #include "net/tls/cluster_keys.h"
@@ -63,7 +64,8 @@ Backups are incremental. Each contains all records acknowledged before it starte
 the stream settings. It never contains the cluster token: keep a separate copy of that. The next
 backup resumes an interrupted one.
 If a backup is missing records, the first line starts with INCOMPLETE and the exit status is 10.
-Exit status 7 indicates corruption. Only 'add' needs a running cluster.
+Exit status 7 indicates corruption. Without URL, 'ls' and 'verify' ask the cluster for its
+backup.url. With it, only 'add' needs a running cluster.
 If backup.url is set, logd creates a backup every day. Use 'logd restore' to restore one.
 With tiered streams, a backup to backup.url lets the nodes offload records. A backup to any other
 location is an independent copy, which includes the offloaded records.
@@ -78,7 +80,7 @@ environment or as NAME=VALUE lines in /etc/lignum/backup.env.
 
 Examples:
   logctl backups add /mnt/backup/lignum       # for example, before an upgrade
-  logctl backups ls s3://backups/lignum
+  logctl backups ls                           # those in the cluster's backup.url
   logctl backups verify s3://backups/lignum   # on any machine
   (umask 077; logctl backups create-key > backup.key))";
 
@@ -628,14 +630,38 @@ Result<ExitCode> run_backup_delete(Terminal& terminal, const BackupDeleteOptions
   return ExitCode::kOk;
 }
 
-// Returns an action that loads the credentials, but does not connect, before it calls `run`.
+// Returns the setting backup.url of the connected node, or else of any other node.
+Result<std::string> cluster_backup_url(Session& session) {
+  TRY_ASSIGN(own, session.client.stat());
+  if (own.backup) return own.backup->to;
+  TRY_ASSIGN(members, session.client.members());
+  const auto nodes = query_all_nodes(members, own.cluster_id, session.global.access.client());
+  if (const NodeBackupStat* const backup = newest_backup(nodes)) return backup->to;
+  return fail(Errc::kInvalidArgument,
+              "no responding node has the setting backup.url; specify the backup location");
+}
+
+// Returns an action that loads the credentials and calls `run`. It connects only if it has to ask
+// for the location, which is if `options.url` is empty.
 template <class Options>
 Action with_access(Outcome (*run)(Terminal&, const GlobalOptions&, const Options&,
                                   const std::atomic<bool>&),
                    Options options) {
   return [run, options = std::move(options)](Runtime& runtime) -> Outcome {
-    TRY(load_access(runtime));
-    return run(runtime.terminal, runtime.global, options, runtime.interrupted);
+    Options located = options;
+    const auto locate = [&located](Session& session) -> Outcome {
+      TRY_ASSIGN(url, cluster_backup_url(session));
+      session.terminal.status("reading the cluster's backup.url from this machine: " +
+                              visible(url));
+      located.url = std::move(url);
+      return ExitCode::kOk;
+    };
+    if (options.url.empty()) {
+      TRY(run_with_client(runtime, locate));
+    } else {
+      TRY(load_access(runtime));
+    }
+    return run(runtime.terminal, runtime.global, located, runtime.interrupted);
   };
 }
 
@@ -665,7 +691,9 @@ void BackupCommand::declare(CLI::App& app) {
   const auto add_command = [&](const char* name, const char* help) {
     CLI::App* activity = backup->add_subcommand(name, help);
     activity->add_option("URL", url_, "Backup location: an existing directory, or s3://BUCKET/PATH")
-        ->required();
+        ->required()
+        // An unset shell variable must not select the cluster's location.
+        ->check([](const std::string& url) { return url.empty() ? "it is empty" : ""; });
     return activity;
   };
   CLI::App* create = add_command("add", "Create an incremental backup");
@@ -683,7 +711,11 @@ void BackupCommand::declare(CLI::App& app) {
         ->add_option("--key-file", keys_.key_file, "File with backup keys; the first one encrypts")
         // An unset shell variable must not turn encryption off.
         ->check([](const std::string& path) { return path.empty() ? "it is empty" : ""; });
+    // `add` has no default. A directory of the nodes may be a different one on this machine, and
+    // the backup would lack the encryption of their backup.key_file.
     if (activity == create) continue;
+    CLI::Option* const url = activity->get_option("URL")->required(false);
+    url->description(url->get_description() + " [the cluster's backup.url]");
     activity
         ->add_option("--cluster-key", keys_.clusters,
                      "Also trust backups that this public key signed; may be repeated")

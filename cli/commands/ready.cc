@@ -8,6 +8,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
+#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,6 +23,8 @@
 #include "cli/config/http_call.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
+#include "net/client/client.h"
+#include "net/client/connection_string.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
@@ -33,15 +36,18 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kReadyHelp = R"(
-Requests /readyz, or /livez, from the HTTP port of one node and prints the reply. The exit status is
+Requests /readyz, or /livez, from the HTTP port of a node and prints the reply. The exit status is
 0 if the status is 200. It is 1 for any other status, and if the node does not reply.
 
+Without URL, ready checks every address of your login, context or --endpoints, and asks each node
+for its HTTP port. If you have none of these, it checks localhost:7402.
+
 Without http:// or https://, ready tries HTTPS, and then plain HTTP if the node does not speak TLS.
-It does not verify the node's certificate, sends no credentials, and uses no proxy, context or
-LOGCTL_ENDPOINTS.
+The HTTP request uses no proxy, sends no credentials, and does not verify the node's certificate.
 
 Examples:
-  logctl ready                          # the health check of a container
+  logctl ready                          # the nodes of your login
+  logctl ready localhost                # the health check of a container
   logctl ready node2 --wait 10m         # before you restart the next node
   logctl ready http://127.0.0.1:8080 --live)";
 
@@ -55,6 +61,8 @@ constexpr std::size_t kProbeReplyBytesMax = 1024;
 struct ReadyOptions {
   // Each URL is tried only if the TLS handshake with the previous one fails.
   std::vector<std::string> urls;
+  // If false, `urls` are those of the local node, and apply only if no cluster is chosen.
+  bool has_url = false;
   bool live = false;
   // Zero: a single attempt.
   std::chrono::milliseconds wait{0};
@@ -118,6 +126,31 @@ ProbeReply probe_node(const std::vector<std::string>& urls, std::chrono::millise
   return reply;
 }
 
+std::string_view probe_path(const ReadyOptions& options) {
+  return options.live ? "/livez" : "/readyz";
+}
+
+// Returns ReadyOptions::urls for the node whose client address is `endpoint`.
+Result<std::vector<std::string>> urls_of_endpoint(const Runtime& runtime,
+                                                  const std::string& endpoint,
+                                                  std::string_view path) {
+  constexpr std::chrono::milliseconds kAskWithin{2000};
+  ClientOptions access = runtime.global.access.client();
+  access.endpoints = {endpoint};
+  access.connect_timeout = std::min<std::chrono::milliseconds>(runtime.global.timeout, kAskWithin);
+  access.request_timeout = access.connect_timeout;
+  const auto client = runtime.connect(std::move(access));
+  const Result<NodeStat> stat = client ? (*client)->stat() : std::unexpected(client.error());
+  const std::string host = endpoint.substr(0, endpoint.rfind(':'));
+  if (stat && stat->http_port != 0)
+    return probe_urls(fmt::format("{}:{}", host, stat->http_port), path);
+  // A node cannot tell while it starts, or if it runs version 1.0.0. With another client port, the
+  // default HTTP port may belong to a different node.
+  if (endpoint.ends_with(":7400")) return probe_urls(host, path);
+  if (!stat) return std::unexpected(stat.error());
+  return fail(Errc::kUnsupported, "it reports no HTTP port; see its setting 'http'");
+}
+
 std::string probe_failure(const ProbeReply& reply) {
   // libcurl reports a reply that is not HTTP as HTTP/0.9.
   if (reply.code == CURLE_UNSUPPORTED_PROTOCOL) {
@@ -129,28 +162,35 @@ std::string probe_failure(const ProbeReply& reply) {
                      reply.text.empty() ? "" : ": ", reply.text);
 }
 
-// Every failure has exit code 1, because Docker reserves 2 and defines no others.
-Outcome run_ready(Runtime& runtime, const ReadyOptions& options) {
+// Probes the node at `endpoint`, or at `options.urls` if that is empty, until it passes or
+// `deadline` is reached. Prints the result, and returns true if the node has passed.
+bool check_node(const Runtime& runtime, const ReadyOptions& options, const std::string& endpoint,
+                std::chrono::steady_clock::time_point deadline) {
   using std::chrono::steady_clock;
   constexpr long kStatusOk = 200;
   const bool waits = options.wait.count() > 0;
-  const auto deadline = steady_clock::now() + options.wait;
   // The errors of libcurl contain timings, so only the node's own replies are compared.
   std::optional<std::string> reported;
   for (;;) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - steady_clock::now());
     std::chrono::milliseconds timeout = runtime.global.timeout;
     if (waits) timeout = std::min(timeout, std::max(left, kProbeTimeoutMin));
-    const ProbeReply reply = probe_node(options.urls, timeout, runtime.interrupted);
+    const Result<std::vector<std::string>> urls =
+        endpoint.empty() ? options.urls : urls_of_endpoint(runtime, endpoint, probe_path(options));
+    const ProbeReply reply =
+        urls ? probe_node(*urls, timeout, runtime.interrupted)
+             : ProbeReply{
+                   .url = endpoint, .code = CURLE_COULDNT_CONNECT, .text = urls.error().message()};
     if (reply.status == kStatusOk) {
-      runtime.terminal.data(reply.text + "\n");
-      return ExitCode::kOk;
+      const bool is_one_of_many = runtime.global.access.endpoints.size() > 1;
+      runtime.terminal.data((is_one_of_many ? endpoint + ": " : "") + reply.text + "\n");
+      return true;
     }
     if (runtime.interrupted || reply.code == CURLE_URL_MALFORMAT ||
         steady_clock::now() >= deadline) {
       runtime.terminal.error(
           fmt::format("not {}: {}", options.live ? "live" : "ready", probe_failure(reply)));
-      return ExitCode::kFailed;
+      return false;
     }
     const std::string reason = reply.code == CURLE_OK ? reply.text : std::string();
     if (std::exchange(reported, reason) != reason) {
@@ -160,34 +200,45 @@ Outcome run_ready(Runtime& runtime, const ReadyOptions& options) {
   }
 }
 
+// Every failed check has exit code 1, because Docker reserves 2 and defines no others.
+Outcome run_ready(Runtime& runtime, const ReadyOptions& options) {
+  std::vector<std::string> endpoints = {""};
+  if (!options.has_url) {
+    TRY(load_access(runtime));
+    const ClusterAccess& access = runtime.global.access;
+    // The local node would log a request without credentials as a refused client.
+    if (access.identifies() || access.endpoints != std::vector{std::string(kDefaultEndpoint)})
+      endpoints = access.endpoints;
+  }
+  const auto deadline = std::chrono::steady_clock::now() + options.wait;
+  bool all_passed = true;
+  for (const std::string& endpoint : endpoints) {
+    all_passed = check_node(runtime, options, endpoint, deadline) && all_passed;
+    if (runtime.interrupted) return ExitCode::kFailed;
+  }
+  return all_passed ? ExitCode::kOk : ExitCode::kFailed;
+}
+
 class ReadyCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
-    CLI::App* ready = app.add_subcommand("ready", "Check whether a node is ready, over HTTP");
+    CLI::App* ready = app.add_subcommand("ready", "Check whether nodes are ready, over HTTP");
     ready->add_option("URL", url_,
-                      "The node's HTTP address: a URL or HOST[:PORT] [localhost:7402]");
+                      "The node's HTTP address: a URL or HOST[:PORT] [the nodes of your login]");
     ready->add_flag("--live", live_, "Check only that the process is alive");
     ready->add_option("--wait", wait_, "Retry until the check passes, for at most this long: 5m");
     ready->footer(kReadyHelp);
   }
 
   Result<Action> prepare(const CLI::App& /*parsed*/, WallTime /*now*/) const override {
-    TRY_ASSIGN(urls, probe_urls(url_.value_or("localhost"), live_ ? "/livez" : "/readyz"));
-    ReadyOptions options{.urls = std::move(urls), .live = live_};
+    ReadyOptions options{.urls = {}, .has_url = url_.has_value(), .live = live_};
+    TRY_ASSIGN(urls, probe_urls(url_.value_or("localhost"), probe_path(options)));
+    options.urls = std::move(urls);
     if (wait_) {
       TRY_ASSIGN(wait, flag_value("--wait", parse_wait(*wait_)));
       options.wait = wait;
     }
-    return [options, has_url = url_.has_value()](Runtime& runtime) -> Outcome {
-      // The local node must not answer for the one that the user has in mind.
-      const AccessFlags& flags = runtime.global.access_flags;
-      if (!has_url && (flags.endpoints || flags.context)) {
-        return fail(Errc::kInvalidArgument,
-                    "ready does not use --endpoints or --context; specify the node's HTTP address: "
-                    "logctl ready HOST:7402");
-      }
-      return run_ready(runtime, options);
-    };
+    return [options](Runtime& runtime) { return run_ready(runtime, options); };
   }
 
  private:

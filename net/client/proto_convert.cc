@@ -253,6 +253,7 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.version = reply.version();
   stat.uptime = std::chrono::milliseconds(reply.uptime_ms());
   stat.data_directory = reply.data_directory();
+  stat.http_port = reply.http_port();
   stat.disk_free_bytes = reply.disk_free_bytes();
   if (reply.has_clock_ahead_us()) stat.clock_ahead = Duration(reply.clock_ahead_us());
   decode_disk(reply, stat);

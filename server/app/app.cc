@@ -126,7 +126,7 @@ class App::Impl {
   [[nodiscard]] const net::Budgets& budgets() const { return resources_->budgets(); }
   [[nodiscard]] std::uint16_t port() const { return server_->port(); }
   [[nodiscard]] const std::string& data_directory() const { return settings_.options.data; }
-  [[nodiscard]] std::uint16_t http_port() const { return http_ ? http_->port() : 0; }
+  [[nodiscard]] std::uint16_t http_port() const { return http_port_; }
   void reload(const Result<Settings>& settings);
 
  private:
@@ -208,6 +208,8 @@ class App::Impl {
   http::UnauthenticatedClients unauthenticated_;
   NodeClock clock_;
   std::atomic<bool> cancel_downloads_ = false;
+  // A copy for the request handlers, which already run while `http_` is being set.
+  std::atomic<std::uint16_t> http_port_ = 0;
   // In order of construction; stop() destroys them in reverse.
   std::unique_ptr<NodeStorage> storage_;
   std::unique_ptr<TokenFile> token_file_;
@@ -758,6 +760,7 @@ NodeInfo App::Impl::node_info() {
           },
       .connections_without_login =
           [this] { return server_->without_login() + unauthenticated_.count(); },
+      .http_port = [this] { return http_port(); },
       .insecure = settings_.options.insecure,
       .clock_ahead = [this] { return links_->clock_ahead(); },
       .set_log_level = [this](std::string_view level) { return change_log_level(level); },
@@ -818,7 +821,10 @@ Result<void> App::Impl::open_http() {
                               .query_timeout = settings_.options.query_timeout,
                               .pending_catch_up = [this] { return catch_up_->pending(); }});
   const auto started = http_->start();
-  if (started) return {};
+  if (started) {
+    http_port_ = http_->port();
+    return {};
+  }
   http_.reset();
   if (settings_.options.http != "auto") return started;
   logging_.write(Severity::kWarn, started.error().message() + "; choose another with --http");

@@ -200,6 +200,7 @@ void encode_node(const NodeInfo& info, wire::StatReply& reply) {
   reply.mutable_retained_memory()->set_limit_bytes(info.retained_bytes_max);
   reply.set_connections(info.connections());
   reply.set_connections_without_login(info.connections_without_login());
+  reply.set_http_port(info.http_port());
   reply.set_insecure(info.insecure);
   reply.set_cpu_us(to_micros(info.cpu_time()));
   if (const auto ahead = info.clock_ahead()) reply.set_clock_ahead_us(to_micros(*ahead));

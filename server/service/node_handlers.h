@@ -66,6 +66,8 @@ struct NodeInfo {
   std::function<std::uint32_t()> connections;
   // The number of unauthenticated connections.
   std::function<std::uint32_t()> connections_without_login = [] { return 0U; };
+  // 0 while the node does not serve HTTP.
+  std::function<std::uint16_t()> http_port = [] { return std::uint16_t{0}; };
   // True if the node runs with --insecure, which allows access without encryption or
   // authentication.
   bool insecure = false;

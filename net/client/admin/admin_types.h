@@ -165,6 +165,8 @@ struct NodeStat {
   FeatureLevel feature_level = kFirstFeatureLevel, max_feature_level = kFirstFeatureLevel;
   // Empty if the node runs version 1.0.0.
   std::vector<NodeProblem> problems{};
+  // 0 if the node does not serve HTTP, or runs version 1.0.0.
+  std::uint32_t http_port = 0;
 };
 
 // A node of the cluster, as the cluster metadata records it.
