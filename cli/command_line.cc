@@ -31,7 +31,7 @@ namespace lignum::cli {
 namespace {
 
 constexpr const char* kGlobalHelp = R"(
-The verbs are the same everywhere: add, ls, describe, set and rm.
+Streams, users, alerts and the other nouns share the subcommands add, ls, describe, set and rm.
 Offsets are per shard: use STREAM/SHARD wherever an offset is required.
 Exit status: 0 ok, 1 failed, 2 usage, 3 not found, 4 permission denied, 5 unavailable or timeout
 (nothing was changed), 6 conflict, 7 local I/O error or corruption, 8 outcome unknown (the change

@@ -13,16 +13,16 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *read* _STREAM_... [_FILTER_...]++
 *logctl* *tail* [*-f*] _STREAM_... [_FILTER_...]++
 *logctl* *count* [*--by* _KEY_] _STREAM_... [_FILTER_...]++
-*logctl* *ingest-rules* *add*|*ls*|*rm*|*test*++
+*logctl* *ingest-rules* *add*|*set*|*ls*|*describe*|*rm*|*test*++
 *logctl* *erase* [*--yes*] [*--dry-run*] _STREAM_... [_FILTER_...]++
 *logctl* *alerts* *add*|*set*|*ls*|*describe*|*rm*|*test*|*history*|*mute*|*unmute*|*pause*|*resume*|*import*|*restrict*++
-*logctl* *receivers* *add*|*set*|*ls*|*test*|*restrict*|*rm*++
+*logctl* *receivers* *add*|*set*|*ls*|*describe*|*test*|*restrict*|*rm*++
 *logctl* *metrics* *add*|*set*|*ls*|*describe*|*rm*++
-*logctl* *streams* *create*|*ls*|*describe*|*set*|*trim*|*delete*|*undo*++
+*logctl* *streams* *add*|*ls*|*describe*|*set*|*trim*|*rm*|*undo*++
 *logctl* *settings* *ls*|*set*|*reset*++
-*logctl* *policies* *add*|*set*|*ls*|*rm*++
+*logctl* *policies* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *searches* *add*|*set*|*ls*|*describe*|*rm*++
-*logctl* *consumers* *ls*|*describe*|*seek*|*delete*++
+*logctl* *consumers* *ls*|*describe*|*seek*|*rm*++
 *logctl* *apply* *-f* _PATH_ [*--set* _NAME_ [*--prune*]] [*--dry-run*|*--check*]++
 *logctl* *export* [*--set* _NAME_]++
 *logctl* *shards* *ls*|*move*++
@@ -35,16 +35,19 @@ logctl - append to, read and manage the streams of a Lignum log
 *logctl* *verify* *--cluster*++
 *logctl* *bench* *append*|*baseline*|*read*++
 *logctl* *cluster* *status*|*watch*|*finalize*|*certificate*|*key*|*create-token*++
-*logctl* *nodes* *cordon*|*uncordon*|*drain*|*undrain*|*rm* _NODE_++
+*logctl* *nodes* *ls*++
+*logctl* *nodes* *describe*|*cordon*|*uncordon*|*drain*|*undrain*|*rm* _NODE_++
 *logctl* *nodes* *log-level* _LEVEL_++
+*logctl* *groups* *ls*++
 *logctl* *groups* *add* _COUNT_++
-*logctl* *contexts* *ls*|*use*|*add*|*describe*|*rm*++
-*logctl* *users* *add*|*set*|*ls*|*rm*|*keys*++
-*logctl* *roles* *add*|*set*|*ls*|*rm*++
-*logctl* *sso* *add*|*set*|*ls*|*rm*++
+*logctl* *contexts* *ls*|*use*|*add*|*set*|*describe*|*rm*++
+*logctl* *users* *add*|*set*|*ls*|*describe*|*rm*|*keys*++
+*logctl* *roles* *add*|*set*|*ls*|*describe*|*rm*++
+*logctl* *sso* *add*|*set*|*ls*|*describe*|*rm*++
 *logctl* *audit* [_FILTER_...]++
 *logctl* *audit* *verify* [*--head* _HEAD_]++
-*logctl* *backups* *create*|*ls*|*verify*|*delete* _URL_++
+*logctl* *backups* *add*|*rm* _URL_++
+*logctl* *backups* *ls*|*verify* [_URL_]++
 *logctl* *backups* *create-key*++
 *logctl* *login* [*--sso* _ADDRESS_] [_CONTEXT_]++
 *logctl* *logout* [_CONTEXT_]++
@@ -63,6 +66,14 @@ terminal. Ctrl-C also stops it on the nodes; an incomplete count or aggregation 
 
 Commands that have the flag *-y*, *--yes* ask for confirmation unless it is given. If standard input
 is not a terminal, they change nothing without it, and exit with status 2.
+
+The nouns share five subcommands: *add* creates an object, *ls* lists all, *describe* shows one,
+*set* changes it, and *rm* deletes it.
+
+# OLD SPELLINGS
+
+These still work: *create* for *add*, *delete* for *rm*, *-p* and *--priority* for *--level*,
+*--columns* for *--fields*, *--expire* for *--expires*, and *-d* and *--dir* for *--baseline-dir*.
 
 # GLOBAL FLAGS
 
@@ -251,7 +262,7 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 	Start position.
 *--to* _OFFSET|TIME_
 	*read*: stop before this offset or time.
-*-p*, *--priority* _LEVEL_
+*-l*, *--level* _LEVEL_
 	This level and above, by name or syslog number, or a range: info..error.
 *--search* _NAME_
 	Run a saved search. Streams, times and *--fields* replace its own, and filters narrow it.
@@ -371,8 +382,10 @@ apply to *follow*, syslog and the HTTP inputs, but not to *append*, Kafka client
 	Pass the records that match the query's filter through its stages or, with *--drop*, discard them.
 	_STREAMS_ are names or prefixes, separated by commas. *--drop* asks for confirmation unless *--yes*
 	is given. *--replace* changes an existing rule. Requires an administrator.
-*ingest-rules ls* [*-o*, *--output* *table*|*json*]
-	List the rules.
+*ingest-rules set* _RULE_ [*--streams* _STREAMS_] [*--query* _QUERY_] [*-y*, *--yes*]
+	Change a rule, after confirmation if it drops records.
+*ingest-rules ls*, *ingest-rules describe* _RULE_ [*-o*, *--output* *table*|*json*]
+	List the rules, or show one.
 *ingest-rules rm* _RULE_
 	Remove a rule.
 *ingest-rules test* [_STREAM_...] [*-f*, *--file* _PATH_] [*--query* _QUERY_ [*--drop*]] [*-S*, *--since* _TIME_] [*-n*, *--lines* _COUNT_]
@@ -432,8 +445,8 @@ The cluster evaluates each rule every minute, and notifies its receivers. See do
 	belongs to a rule from elsewhere. *--replace* overwrites such a rule.
 *receivers add* _NAME_ *--alertmanager*|*--webhook*|*--slack* _URL_, *receivers set* _NAME_ ...
 	Add or change a receiver. The URL is never shown again; _-_ reads it from standard input.
-*receivers ls*, *receivers test* _NAME_, *receivers rm* _NAME_ [*-y*, *--yes*]
-	List the receivers, send a test alert, or delete one. All but *ls* need an administrator.
+*receivers ls*, *receivers describe* _NAME_, *receivers test* _NAME_, *receivers rm* _NAME_ [*-y*, *--yes*]
+	List the receivers, show one, send a test alert, or delete one. The last two need an administrator.
 *alerts restrict*, *receivers restrict* _NAME_ *--to* _NAMES_|*--admins*|*--everyone*
 	Set which users and roles may store alerts and metrics, or notify the receiver. Administrators
 	always may. Needs an administrator, and feature level 2.
@@ -466,7 +479,7 @@ The flags of a rule:
 *--max-delay* _DURATION_|_forever_
 	Ignore records that are appended later than this after their event time. The rule
 	is failing while they would change its result.
-*--expire* _DURATION_
+*--expires* _DURATION_
 	Only for metrics: drop a series that has not grown for this long. By default, an idle
 	series is dropped only if a new one needs its place.
 *--owner* _USER_
@@ -477,7 +490,7 @@ The flags of a rule:
 
 # STREAMS
 
-*create* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*--compact*] [*--config* _NAME=VALUE_]...
+*add* _STREAM_ [*-s*, *--shards* _N_] [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*--compact*] [*--config* _NAME=VALUE_]...
 	Create a stream. Retention may be _forever_ and _unlimited_. With *--compact*, the stream keeps the
 	newest record of each key instead, and every record needs a key. *--config* sets a Kafka topic
 	setting, such as _min.compaction.lag.ms=0_. Succeeds if the stream already exists with the same settings. A
@@ -488,7 +501,7 @@ The flags of a rule:
 *set* _STREAM_ [*--retention* _DURATION_] [*--retention-bytes* _SIZE_] [*--local-retention* _DURATION_] [*--evict* _POLICY_] [*--divert* _pushes|never_] [*-s*, *--shards* _N_] [*--config* _NAME=VALUE_] [*--now*] [*-y*, *--yes*] [*--dry-run*]
 	Change the retention or the topic settings of a stream, or add shards until it has _N_. Shards cannot be removed. Keys
 	then map to other shards, but *read* and *tail* keep the order of each key. With *--evict* _after:6h_, a node that is above its disk limit
-	may delete records that are at least six hours old; with _never_, the default of *create*, it may
+	may delete records that are at least six hours old; with _never_, the default of *add*, it may
 	not. See *--limits-disk* in *logd*(8). If _STREAM_ is a pattern, all existing streams that match are
 	changed. A change that may delete records and cannot be undone needs a confirmation.
 	*--local-retention* moves older records to the nodes' backup location, which then has their only
@@ -500,7 +513,7 @@ The flags of a rule:
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
 	*--dry-run* only shows what would be deleted. Trimming the audit log requires the cluster token.
-*delete* _STREAM_ [*--now*] [*-y*, *--yes*] [*--dry-run*]
+*rm* _STREAM_ [*--now*] [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream. Until it is purged, after 24 hours by default, it is called _NAME~ID_. *--now* purges
 	it at once.
 *undo* _STREAM_ [*--replace*]
@@ -538,8 +551,8 @@ _PATTERN_ is a name, or a prefix followed by an asterisk. Existing streams keep 
 	Add a policy. Needs the permission to manage the whole pattern, and feature level 2.
 *policies set* _PATTERN_ _FLAG_...
 	Change its settings. An empty value removes one.
-*policies ls*, *policies rm* _PATTERN_ [*-y*, *--yes*]
-	List the policies, or delete one.
+*policies ls*, *policies describe* _PATTERN_, *policies rm* _PATTERN_ [*-y*, *--yes*]
+	List the policies, show one, or delete it.
 
 # SAVED SEARCHES
 
@@ -554,7 +567,7 @@ opens it. If several have the same _NAME_, write _OWNER/NAME_. See docs/guides/s
 	List the searches, show one, or delete it.
 *-S*, *--since* _TIME_, *-U*, *--until* _TIME_
 	Its time range. A duration counts back from the time at which it is run.
-*--columns* _FIELDS_, *--by* _FIELD_, *--description* _TEXT_
+*--fields* _FIELDS_, *--by* _FIELD_, *--description* _TEXT_
 	The fields to show, the field by which the web UI groups its chart, and what the search is for.
 *--viewers* _NAMES_, *--private*, *--shared*
 	Further users and roles that may view it, and whether it is hidden from the readers of its streams.
@@ -578,7 +591,7 @@ be queried (exit status 5, or 4 without permission on its stream). These command
 	created if necessary. _POSITION_ is one of *--from* _start|end|TIME|OFFSET_, *-S*, *--since*
 	_TIME_, *-n*, *--lines* _N_ (the last records of each shard) and *--cursor-file* _FILE_. Times are
 	append times.
-*consumers delete* _NAME_ [*-y*, *--yes*] [*--dry-run*]
+*consumers rm* _NAME_ [*-y*, *--yes*] [*--dry-run*]
 	Delete a consumer group and its offsets. The group must have no members.
 
 # APPLY AND EXPORT
@@ -625,8 +638,8 @@ Once the first user exists, all clients must authenticate.
 	the key.
 *users set* _USER_ [the same flags, except *--expires*] [*--revoke* _'PERMISSION NAMES'_]...
 	Grant or revoke permissions, and change quotas.
-*users ls*
-	List the users with their permissions and keys. Supports *-o* *json*.
+*users ls*, *users describe* _USER_, *users keys ls* _USER_
+	List the users with their permissions and keys, show one, or list its keys. Supports *-o* *json*.
 *users keys add* _USER_ [*--expires* _DURATION_], *users keys rm* _USER_ _NUMBER_ [*-y*, *--yes*]
 	Create another key and print its connection string; remove a key.
 *users rm* _USER_ [*-y*, *--yes*]
@@ -654,16 +667,16 @@ Once the first user exists, all clients must authenticate.
 	other than that of *--device-client-secret-file*.
 *sso set* _PROVIDER_ [the same flags, except *--issuer*]
 	Change the specified settings. An empty value clears one.
-*sso ls*
-	List the providers. Supports *-o* *json*.
+*sso ls*, *sso describe* _PROVIDER_
+	List the providers, or show one. Supports *-o* *json*.
 *sso rm* _PROVIDER_ [*-y*, *--yes*]
 	Remove a provider and its users.
 *roles add* _ROLE_ [the permissions and quotas of *users add*] [*--match* _PROVIDER:CLAIM=VALUE_]...
 	Grant permissions to the users who satisfy any match. _VALUE_ may end with _\*_, or be _\*@DOMAIN_.
 *roles set* _ROLE_ [the same flags] [*--revoke* _'PERMISSION NAMES'_]... [*--unmatch* _MATCH_]...
 	Change a role.
-*roles ls*
-	List the roles. Supports *-o* *json*.
+*roles ls*, *roles describe* _ROLE_
+	List the roles, or show one. Supports *-o* *json*.
 *roles rm* _ROLE_ [*-y*, *--yes*]
 	Remove a role.
 
@@ -696,7 +709,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	time.
 *--stream* _STREAM_
 	Append to, or read, this stream.
-*--baseline-dir*, *-d*, *--dir* _DIR_
+*--baseline-dir* _DIR_
 	Directory that the baseline writes to. Default: next to the node's data. If that is remote or not
 	writable, the temporary directory is used, with a warning that it may be on a different disk.
 *--replicas* _N_, *--no-preallocate*
@@ -717,9 +730,11 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 *ready* [_URL_] [*--live*] [*--wait* _DURATION_]
 	Request /readyz, or with *--live* /livez, from the HTTP port of one node, and print the reply. The
 	exit status is 0 for HTTP status 200, and 1 for any other status or no reply. _URL_ may also be
-	_HOST_ or _HOST:PORT_, and defaults to localhost:7402; *ready* then tries HTTPS, and plain HTTP if
-	the node does not speak TLS. It does not verify the certificate, sends no credentials, and uses no
-	proxy or context. *--wait* retries until the check passes, for at most _DURATION_.
+	_HOST_ or _HOST:PORT_; *ready* then tries HTTPS, and plain HTTP if the node does not speak TLS.
+	The request does not verify the certificate, sends no credentials, and uses no proxy. Without
+	_URL_, *ready* checks every address of the login, context or *--endpoints*, and asks each node for
+	its HTTP port; without those, it checks localhost:7402. *--wait* retries until the check passes,
+	for at most _DURATION_.
 *cluster watch*
 	List unresponsive nodes, then print one line per change until interrupted: a node joined, was
 	removed, stopped responding or recovered; a group changed its leader; a stream was created or
@@ -741,6 +756,9 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Write a random token for a new cluster to _FILE_, readable only by its owner. If the file already
 	contains a token, it is kept; any other content is an error. No node is needed.
 
+*nodes ls*, *nodes describe* _NODE_
+	List the nodes with their state, or show one. Unlike *status*, these succeed if a node is down.
+	Supports *-o* *json*.
 *nodes cordon* _NODE_
 	Let other nodes lead the groups of a node, also after it restarts. It keeps its replicas and votes,
 	and still leads a group that has no healthier voter. This needs feature level 2.
@@ -748,7 +766,7 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Let a cordoned node lead groups again.
 *nodes drain* _NODE_ [*--dry-run*]
 	Move a node's replicas to other nodes, and wait until it has none. It can then be stopped and
-	removed. _NODE_ is its number in *cluster status*. *--dry-run* only prints the planned moves.
+	removed. _NODE_ is its number in *nodes ls*. *--dry-run* only prints the planned moves.
 	Either three other nodes must remain, or exactly one, which then holds the only copy of the
 	records.
 *nodes undrain* _NODE_
@@ -757,6 +775,8 @@ a log. *bench baseline* measures only the baseline. *bench read* measures read t
 	Remove a stopped or permanently lost node from the cluster. The exit status is 6 if it is running.
 *nodes log-level* _LEVEL_
 	Set a node's log level until it restarts: trace, debug, info, warn or error.
+*groups ls*
+	List the groups with their leaders and the number of voters. Supports *-o* *json*.
 *groups add* _COUNT_
 	Add data groups, and wait until they are ready. New streams use them, and busy shards move to them.
 	The cluster does this by itself, unless a node has the setting _groups_.
@@ -790,14 +810,15 @@ crash), *orphan* and *unchecked* are not errors.
 
 _URL_ is an existing directory, or s3://BUCKET/PATH. S3 requires the variables AWS\_ACCESS\_KEY\_ID
 and AWS\_SECRET\_ACCESS\_KEY, and AWS\_ENDPOINT\_URL for providers other than Amazon. Set them in
-the environment or in /etc/lignum/backup.env. Only *create* needs a running cluster.
+the environment or in /etc/lignum/backup.env. Without _URL_, *ls* and *verify* ask the cluster for its
+*backup.url*, and read that location from this machine. With it, only *add* needs a running cluster.
 
 The cluster signs each backup. *ls* and *verify* trust the cluster identified by the connection
 string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL_CLUSTER_KEY*.
-*--key-file* _FILE_ supplies the backup keys: *create* encrypts with the first, and *ls* and
+*--key-file* _FILE_ supplies the backup keys: *add* encrypts with the first, and *ls* and
 *verify* decrypt with any of them.
 
-*backups create* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_] [*--accept-loss*] [*--claim*] [*-y*]
+*backups add* _URL_ [*--rate* _RATE_] [*--retention* _DURATION_] [*--accept-loss*] [*--claim*] [*-y*]
 	Create an incremental backup that covers every record acknowledged before it started. Requires the
 	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
 	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
@@ -807,19 +828,19 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	only copy is lost. After a confirmation, which *-y* or *--yes* skips, they become a permanent gap.
 	Only one copy of a cluster can use its tier. After a clone, a rollback or a forced recovery, *--claim*
 	makes it this one, also after a confirmation.
-*backups ls* _URL_
+*backups ls* [_URL_]
 	List the backups with their time, size, completeness and estimated restore time on this machine.
 	The exit status is 7 if an object of a backup is missing or archived. In a versioned bucket,
 	deleted backups whose versions remain are also listed; *verify* and *logd restore* read those as
 	well.
-*backups verify* _URL_
+*backups verify* [_URL_]
 	Read every backup and check that it can be restored. The exit status is 7 if a backup is corrupt,
 	has an untrusted signature, cannot be decrypted or was written by a newer version, and otherwise
 	10 if one is incomplete. Each damaged object of a tier is named on a DAMAGED line, and also gives
 	status 7.
 *backups create-key*
 	Generate a key for encrypting backups. Encrypted backups cannot be restored without it.
-*backups delete* _URL_ _CLUSTER_ [*--including-tier* [*--now*]] [*-y*, *--yes*]
+*backups rm* _URL_ _CLUSTER_ [*--including-tier* [*--now*]] [*-y*, *--yes*]
 	Delete all backups of one cluster, after confirmation. If the cluster offloads records to this
 	location, they have no other copy, and *--including-tier* is required. A cluster that has written
 	to its tier within three days may still be running, so deleting that tier also needs *--now*.
@@ -858,7 +879,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 *9*
 	With *--partial*: the result lacks unavailable shards.
 *10*
-	*stat*, *status*: the node or cluster is unhealthy. *backups create*, *backups verify*: a
+	*stat*, *status*: the node or cluster is unhealthy. *backups add*, *backups verify*: a
 	backup is incomplete.
 *130*
 	Interrupted.
@@ -868,7 +889,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 ```
 echo 'disk is hot' | logctl append app -l warn -F host=web1
 logctl append app --json < events.ndjson
-logctl tail -f -p warn 'app-*'
+logctl tail -f -l warn 'app-*'
 logctl tail -S 1h -g timeout app
 logctl tail -f --cursor-file c app
 logctl tail -f --group alerts app | ./notify

@@ -2,6 +2,7 @@ lignum_test(cli_tests
   SOURCES
     apply/apply_test.cc
     command_line_test.cc
+    command_tree_test.cc
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc
     config/contexts_test.cc

@@ -61,6 +61,7 @@ JSON_COMMANDS = [
     "count app", "count app --by host --of ms", "metrics describe lines", "metrics ls", "read app",
     "receivers ls",
     "roles ls", "shards ls app", "sso ls", "stat", "streams describe app", "streams describe table",
+    "nodes ls", "groups ls", "users keys ls shop",
     "streams ls", "users ls", "verify --cluster", "version",
 ]
 JSON_REQUESTS = [
@@ -155,6 +156,7 @@ def test_build_is_compatible_with_all_recorded_versions(node, programs):
              *(field.item for field in fields), *items_of_node(node)}
     version = node.logctl_json("version")[0]["version"]
     lists = recorded_lists()
+    items |= {*interface.old_spellings(programs / "logctl", set().union(*lists.values()) - items)}
     if RECORDING:
         lists.pop(version, None)
     else:
@@ -167,6 +169,15 @@ def test_build_is_compatible_with_all_recorded_versions(node, programs):
         path = GOLDEN / version / "interface.txt"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("".join(f"{item}\n" for item in sorted(items)))
+
+
+def test_only_a_spelling_that_logctl_accepts_counts_as_present(programs):
+    accepted = ["command logctl streams create", "flag logctl streams delete --yes",
+                "flag logctl read --priority", "flag logctl read -p"]
+    refused = ["command logctl streams make", "command logctl nodes create",
+               "flag logctl streams make --yes", "flag logctl stat --priority",
+               "flag logctl stat -p"]
+    assert list(interface.old_spellings(programs / "logctl", accepted + refused)) == accepted
 
 
 def test_only_a_marked_field_of_an_unstored_message_needs_no_feature_level(tmp_path):

@@ -36,10 +36,23 @@ def commands(program, *words):
         yield from (f"flag {name} {flag}" for flag in flags.split(",")
                     if flag not in ("-h", "--help"))
     yield from (f"variable {each}" for each in re.findall(r"\bLOG(?:D|CTL)_[A-Z_]+", text))
-    subcommands = re.findall(r"^  (\S+)", sections.get("Subcommands", ""), re.M)
+    subcommands = re.findall(r"^  (\S+)",
+                             "".join(re.findall(r"^.*commands:\n((?:  .*\n)+)", text, re.M)), re.M)
     with concurrent.futures.ThreadPoolExecutor(max_workers=4) as pool:
         for items in pool.map(lambda each: list(commands(program, *words, each)), subcommands):
             yield from items
+
+
+def old_spellings(logctl, unlisted):
+    """Yields those commands and flags among the `unlisted` items that logctl still accepts."""
+    for item in unlisted:
+        kind, *words = item.split()
+        if kind not in ("command", "flag") or words[0] != "logctl":
+            continue
+        # logctl names the first word that it does not know, and then runs nothing.
+        value = ["1"] if kind == "flag" else []
+        if "unknown flag '-Z'" in run(logctl, *words[1:], *value, "-Z").stderr:
+            yield item
 
 
 def settings(logd):

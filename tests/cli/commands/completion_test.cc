@@ -11,7 +11,7 @@ namespace {
 TEST_F(CommandTest, CompleteListsCommandsAndStreamNames) {
   client_.make("app");
   client_.make("web");
-  EXPECT_EQ(logctl({"__complete", "--", "streams", "cr"}).out, "create\n");
+  EXPECT_EQ(logctl({"__complete", "--", "streams", "de"}).out, "describe\n");
   EXPECT_EQ(logctl({"__complete", "--", "tail", "a"}).out, "app\n");
 }
 

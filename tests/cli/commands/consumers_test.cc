@@ -164,7 +164,7 @@ TEST_F(Consumers, SeekAndDeleteRequireEmptyGroup) {
 }
 
 TEST_F(Consumers, CompletesSubcommandsAndNames) {
-  EXPECT_THAT(complete_arguments({"consumers", "de"}), ElementsAre("describe", "delete"));
+  EXPECT_THAT(complete_arguments({"consumers", "de"}), ElementsAre("describe"));
   EXPECT_EQ(name_that_follows({"consumers", "seek", ""}), NameKind::kConsumers);
   EXPECT_EQ(name_that_follows({"consumers", "seek", "billing", ""}), NameKind::kStream);
 }

@@ -10,3 +10,4 @@ lignum_e2e_test(logger_test.cc)
 lignum_e2e_test(many_streams_test.cc LIBRARIES lignum_raw_peer)
 
 lignum_python_test(group_reader_% EACH Resuming ManyStreams Permissions KafkaClients Kills Outage)
+lignum_python_test(subcommands TIMEOUT 180)

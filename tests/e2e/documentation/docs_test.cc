@@ -69,16 +69,19 @@ std::string options_in(const std::string& text) {
   return options;
 }
 
-// Returns the commands that a help text lists.
+// Returns the commands that a help text lists, under "Subcommands:" or headings such as
+// "Search commands:".
 std::vector<std::string> commands_in(const std::string& text) {
   std::istringstream lines(text);
   std::vector<std::string> subcommands;
-  std::string line;
-  while (std::getline(lines, line) && line != "Subcommands:") {
-  }
-  while (std::getline(lines, line) && !line.empty()) {
-    std::istringstream words(line);
-    words >> subcommands.emplace_back();
+  bool in_list = false;
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with("  ")) {
+      in_list = line.ends_with("commands:");
+    } else if (in_list) {
+      std::istringstream words(line);
+      words >> subcommands.emplace_back();
+    }
   }
   return subcommands;
 }

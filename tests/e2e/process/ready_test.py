@@ -38,6 +38,26 @@ def test_a_node_with_users_passes_without_credentials(programs, node):
         assert ready(programs, url, "--live").stdout == "ok\n"
 
 
+def test_without_a_url_every_node_of_the_login_is_checked(programs, cluster):
+    first, second, third = cluster.start(3)
+    login = first.add_admin().file
+    done = ready(programs, "--login-file", login, "--wait", "60s")
+    assert done.returncode == 0, done.stderr
+    assert sorted(line.split(": ")[0] for line in done.stdout.splitlines()) == sorted(
+        cluster.endpoint.split(","))
+    second.kill()
+    done = ready(programs, "--login-file", login, "--live")
+    assert done.returncode == 1
+    assert set(done.stdout.splitlines()) == {f"{first.endpoint}: ok", f"{third.endpoint}: ok"}
+    assert f"no reply from {second.endpoint}" in done.stderr
+    assert ready(programs, "--login-file", login, "-e", first.endpoint, "--live").stdout == "ok\n"
+
+
+def test_a_node_without_http_is_not_ready(programs, cluster):
+    node = cluster.start_node("--http", "off")
+    assert "no HTTP port" in node.logctl_error("ready", code=1)
+
+
 def test_plain_http_is_the_fallback_only_without_a_scheme(programs, cluster):
     requests = []
     address = serve(cluster, (200, "ok\n"), requests=requests)
@@ -74,8 +94,7 @@ def test_wait_retries_until_success_or_the_deadline(programs, cluster):
 
 
 def test_invalid_arguments_are_usage_errors(programs):
-    for words in ["ftp://node"], ["https://ben:secret@node"], ["--wait", "soon"], ["-e",
-                                                                                   "node:7400"]:
+    for words in ["ftp://node"], ["https://ben:secret@node"], ["--wait", "soon"]:
         done = ready(programs, *words)
         assert done.returncode == 2, words
         assert "secret" not in done.stderr
