@@ -4,7 +4,7 @@
 //     columns_bench LOG_FILE QUERY...
 //
 // Each line of the file becomes a record, until one segment of one shard is full. All files are in
-// memory, and each search opens them again. Results: docs/reference/benchmarks.md.
+// memory, and each search opens them again.
 
 #include <fmt/format.h>
 

@@ -3,7 +3,7 @@
     python3 -Bm tests.bench.disk_bench build/release/bin --victoria-logs ~/go/bin/victoria-logs
 
 Both servers receive the same records. Sizes are taken after compression, and exclude what an empty
-server takes. See docs/reference/benchmarks.md for results.
+server takes.
 """
 
 import base64
