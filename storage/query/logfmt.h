@@ -1,7 +1,12 @@
 #pragma once
 
 // Finds the name=value pairs in a log message, such as `done status=503 path="/a b"`. Query
-// matching (matching.h) treats them as fields. docs/query.md ("logfmt") gives the exact syntax.
+// matching (matching.h) treats them as fields. docs/query.md ("logfmt") has the user's view.
+//
+// The message is split from left to right into tokens, at spaces, tabs, CR and LF. A token that
+// begins with `name="` is a pair whose value ends at the next unescaped quote, or with the message.
+// One that begins with `name=`, but not `name==`, is a pair whose value is the rest of the token.
+// One that begins with a quote is text up to the next unescaped quote, if there is one.
 
 #include <functional>
 #include <string_view>
