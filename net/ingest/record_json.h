@@ -16,7 +16,7 @@ namespace lignum::ingest {
 // Appends the record as one object, without white space.
 void append_json_record(const ReadRecord& record, std::string& out);
 
-// The same with the member `derived` (docs/reference/http-api.md), which lists the fields that
+// The same with the member `derived` (server/http/openapi.yaml), which lists the fields that
 // queries see. It is cut once it exceeds twice the size of the record by kDerivedSlackBytes.
 inline constexpr std::size_t kDerivedSlackBytes = std::size_t{16} << 10;
 void append_json_record_with_derived(const ReadRecord& record, std::string& out);

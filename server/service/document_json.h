@@ -1,7 +1,7 @@
 #pragma once
 
 // The JSON of stream policies, saved searches, ingest rules and markers, which HTTP and the native
-// protocol share. docs/reference/http-api.md describes it. All functions are pure.
+// protocol share. server/http/openapi.yaml describes it. All functions are pure.
 
 #include <string>
 #include <string_view>

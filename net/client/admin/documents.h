@@ -1,7 +1,7 @@
 #pragma once
 
 // Reads and changes stream policies, saved searches, ingest rules and the markers of sets. A
-// document is a JSON object with the members that docs/reference/http-api.md describes. Its ID is
+// document is a JSON object with the members that server/http/openapi.yaml describes. Its ID is
 // its name, or OWNER/NAME for a search that has an owner.
 //
 // All functions block, and may be called from any thread except the client's own. A read reflects
