@@ -1,7 +1,7 @@
 #pragma once
 
 // std::mutex with the annotations of clang's thread-safety analysis, which libstdc++'s own lacks.
-// docs/ARCHITECTURE.md lists the few locks of the product.
+// docs/ARCHITECTURE.md gives the order in which locks may be nested.
 
 #include <chrono>
 #include <condition_variable>

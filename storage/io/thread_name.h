@@ -1,6 +1,6 @@
 #pragma once
 
-// Names threads for `top -H`, `perf` and debuggers. docs/ARCHITECTURE.md lists the names of logd.
+// Names threads for `top -H`, `perf` and debuggers. docs/ARCHITECTURE.md lists the threads of logd.
 
 #include <array>
 #include <string_view>
