@@ -19,7 +19,7 @@
 
 namespace lignum::jepsen {
 
-// The invariants of a shard (see docs/internals/testing.md).
+// The invariants of a shard (see jepsen/check/README.md).
 enum class Rule : std::uint8_t {
   kHistory,      // the history contradicts itself: the harness is wrong, not the log
   kAgreement,    // the replicas' final logs differ, in a record or in their end

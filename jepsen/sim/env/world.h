@@ -125,8 +125,8 @@ class Trace {
 // Returns a hash of `text` that is the same in every run, for use as `a` or `b` of a Trace::Event.
 [[nodiscard]] std::uint64_t text_hash(std::string_view text);
 
-// The result of a run. The numbers are exit codes of `jepsen sim` (docs/internals/testing.md). A
-// crash of the simulator itself is detected by its parent process.
+// The result of a run. The numbers are exit codes of `jepsen sim` (jepsen/README.md). A crash of
+// the simulator itself is detected by its parent process.
 enum class Verdict : std::uint8_t {
   kClean = 0,
   kSafety = 3,    // a safety invariant was violated
