@@ -1,7 +1,7 @@
 #pragma once
 
 // The cryptography of backups: encrypts stored objects, and checks that a backup comes from a
-// trusted cluster (docs/design/0032-backup-security.md). BackupRepository uses it for its reads and
+// trusted cluster (docs/design/0018-backup.md). BackupRepository uses it for its reads and
 // writes.
 //
 // The cluster's key signs every backup, and readers need only its public half. A backup key is

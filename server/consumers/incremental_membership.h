@@ -2,7 +2,7 @@
 
 // The membership of a consumer group that uses Kafka's consumer protocol (KIP-848), in which the
 // coordinator (coordinator.h) assigns the shards and members rebalance incrementally. Streams and
-// shards are Kafka's topics and partitions. docs/design/0049-consumer-protocol.md lists the
+// shards are Kafka's topics and partitions. docs/design/0021-kafka.md lists the
 // differences from Kafka's coordinator.
 
 #include <cstddef>

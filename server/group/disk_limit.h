@@ -1,7 +1,7 @@
 #pragma once
 
 // The disk limit of a node (the setting limits.disk), and the choice of the records that are
-// evicted, that is, deleted to stay within it (docs/design/0040-disk-limit.md).
+// evicted, that is, deleted to stay within it (docs/design/0016-disk-space.md).
 //
 // Only the logs of the node's data groups count toward the limit, so the files of other programs
 // never cause an eviction. A group's horizon is the append time up to which its records are to be

@@ -4,7 +4,7 @@
 //
 // The stages are defined once, as functions of a line (stages.h). This class calls them as rarely
 // as it can: once for each distinct combination of the values that they read. See
-// docs/design/0054-executor.md.
+// docs/design/0020-search.md.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 // What a leader does about the full disks of its followers
-// (docs/design/0052-disk-space.md#full-followers).
+// (docs/design/0016-disk-space.md#full-followers).
 
 #include <cstddef>
 #include <cstdint>

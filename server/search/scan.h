@@ -1,6 +1,6 @@
 #pragma once
 
-// Applies a query to the shards of one job (docs/design/0054-executor.md). The log
+// Applies a query to the shards of one job (docs/design/0020-search.md). The log
 // (storage/log/log_search.h) presents their records as blocks of column files where it can, and
 // otherwise as batches. A scan either selects the batches that have a match, or adds the matches to
 // one query::Sink for all shards.

@@ -1,7 +1,7 @@
 #pragma once
 
 // Forwards requests for clients that cannot reach the node that must serve them, for example
-// through a tunnel to a single node (docs/design/0030-operations.md).
+// through a tunnel to a single node (docs/design/0014-http.md).
 
 #include "server/service/call.h"
 #include "server/service/dispatch.h"

@@ -2,7 +2,7 @@
 
 // Converts a plain segment, one file of a Raft group's log, into a column file. The column file is
 // both a compressed copy of the segment (column_file.h) and its search index (search/). See
-// docs/internals/column_format.md for the format and docs/design/0037-columns.md for the design.
+// docs/internals/column_format.md for the format and docs/design/0020-search.md for the design.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 // The part of a log (log.h) that measures its disk space, for metrics and for the disk limit of the
-// node (docs/design/0040-disk-limit.md).
+// node (docs/design/0016-disk-space.md).
 
 #include <cstddef>
 #include <cstdint>

@@ -2,7 +2,7 @@
 
 // Sends compressed segments to another replica as column files, from feature level 2 on. Expanding
 // them into entries would send ten times the bytes, and the receiver could only take them as fast
-// as it compresses. See docs/design/0053-column-snapshots.md.
+// as it compresses. See docs/design/0004-snapshots.md.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 // Computes how much disk space a log can give back by evicting records
-// (docs/design/0040-disk-limit.md).
+// (docs/design/0016-disk-space.md).
 
 #include <cstddef>
 #include <cstdint>

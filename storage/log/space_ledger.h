@@ -1,6 +1,6 @@
 #pragma once
 
-// How the logs of a node share its disk (docs/design/0052-disk-space.md). Every writer of segment
+// How the logs of a node share its disk (docs/design/0016-disk-space.md). Every writer of segment
 // files first takes a Reservation from the node's SpaceLedger, as a merge does in ClickHouse. The
 // file system alone cannot answer whether there is room, because it does not know what the other
 // writers are about to write.

@@ -72,7 +72,7 @@ class ObjectStore {
   [[nodiscard]] virtual Result<WallTime> now() = 0;
 
   // The defaults of the following methods describe a store without locks and versions. See
-  // docs/design/0027-object-lock.md.
+  // docs/design/0018-backup.md.
 
   // Returns the store's settings. Call this after put(), because some settings show only in the
   // reply to a write.

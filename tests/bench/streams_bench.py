@@ -5,7 +5,7 @@
 Every stream has four shards and one record; every hundredth record is an error. The table has the
 wall time of each operation, and its CPU time in the three nodes together and in logctl. CPU times
 come from /proc, so they remain meaningful on a busy machine. Results are verified.
-docs/design/history/measurements.md has results.
+docs/design/0029-many-streams.md explains the design.
 """
 
 import argparse

@@ -107,7 +107,7 @@ struct ProducerOutput {
 // are renumbered under the next epoch of the same ID. The first batch of the new epoch fences the
 // old one, so delayed batches cannot enter the log later (KIP-360). If the server has forgotten the
 // ID and refuses even sequence 0, the producer continues under a new ID
-// (docs/design/0009-next-epoch.md).
+// (docs/design/0006-producer-ids.md).
 class ProducerShard {
  public:
   // Largest number of batches from the oldest unacknowledged one to the newest one sent.

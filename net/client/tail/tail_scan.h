@@ -1,6 +1,6 @@
 #pragma once
 
-// The first requests of a search of many shards (docs/design/0054-executor.md). In a *scan*, a node
+// The first requests of a search of many shards (docs/design/0020-search.md). In a *scan*, a node
 // finds the offsets of up to 1,024 shards of one Raft group and searches them, all in one request.
 // Its reply names only the shards that need the client's attention.
 

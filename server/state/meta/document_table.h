@@ -1,7 +1,7 @@
 #pragma once
 
 // Stream policies, saved searches, ingest rules, cluster settings, and the markers with which
-// `logctl apply` records the set that an object belongs to (docs/design/0056-teams.md).
+// `logctl apply` records the set that an object belongs to (docs/design/0065-documents.md).
 //
 // Part of the cluster metadata (meta_state.h) and changed only by its commands. The table checks
 // what concurrent requests could violate together: the limits, and that a document has not changed

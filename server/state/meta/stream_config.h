@@ -2,7 +2,7 @@
 
 // The topic configuration of a stream (Lignum's name for a topic; a shard is a partition): Kafka's
 // topic-level settings, their validation, and their effect on the stream's retention
-// (docs/design/0024-topic-configuration.md).
+// (docs/design/0021-kafka.md).
 //
 // A stream stores only the settings that were set explicitly (net::StreamRoute::config). All
 // functions are pure. The metadata state machine calls apply_stream_command(), and all its replicas

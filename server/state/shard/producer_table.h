@@ -135,7 +135,7 @@ class ContentIdTable {
 // An unknown producer must start at sequence 0, and its id must be higher than every evicted id.
 // The cluster allocates ids in ascending order, so a producer with a lower id may have been
 // evicted. Such a producer is refused with kUnknownProducer and requests a new id
-// (docs/design/0006-evicted-producers.md).
+// (docs/design/0006-producer-ids.md).
 //
 // Content ids have separate entries, with one batch each, and a separate limit, so that they evict
 // no producer. An evicted content id is treated as new.

@@ -2,7 +2,7 @@
 
 // Searches the records of a column file. The results equal those of applying the query to every
 // record, but most records are decided from the directory, the Bloom filter and the templates,
-// without being rebuilt (docs/design/0037-columns.md).
+// without being rebuilt (docs/design/0020-search.md).
 //
 // The unit of work is a block of about 2 MiB, with any number of its runs (file_head.h):
 //

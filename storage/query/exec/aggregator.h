@@ -1,7 +1,7 @@
 #pragma once
 
 // Groups rows by their keys, counts them, and aggregates their values, like SQL's GROUP BY. See
-// docs/design/0054-executor.md.
+// docs/design/0020-search.md.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #pragma once
 
-// The only way in which the executor reads rows. See docs/design/0054-executor.md.
+// The only way in which the executor reads rows. See docs/design/0020-search.md.
 
 #include <cstddef>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
 
 // Decides which part of a pipeline (pipeline.h) the nodes run, so that they send groups instead of
-// records. See docs/design/0038-pipelines.md.
+// records. See docs/design/0020-search.md.
 
 #include <functional>
 #include <optional>

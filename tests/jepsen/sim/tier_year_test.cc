@@ -3,7 +3,7 @@
 // The run is to scale. A day lasts two seconds on the node, and brings one record for each shard.
 // Those of one group fill about one bundle, which stands for 64 MiB. Groups share no objects, so
 // kStreamShards = 17 gives one group of a cluster with 400 shards, and the figures in
-// docs/design/history/measurements.md. The default is smaller, to save time.
+// docs/design/0057-tiering.md. The default is smaller, to save time.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

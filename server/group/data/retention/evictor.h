@@ -1,7 +1,7 @@
 #pragma once
 
 // Eviction in a data group: deletes the oldest records of the streams that allow it, when the node
-// of any member is above its disk limit (docs/design/0040-disk-limit.md).
+// of any member is above its disk limit (docs/design/0016-disk-space.md).
 //
 // The horizon is the append time up to which records are to be evicted. The cleaner frees trimmed
 // records once two snapshot files include the trim.

@@ -1,7 +1,7 @@
 #pragma once
 
 // Drives the background work on a data group's log: compression, search indexes, and the removal of
-// deleted and erased records (docs/design/0052-disk-space.md).
+// deleted and erased records (docs/design/0016-disk-space.md).
 //
 // The log's cleaner touches only sealed segments that the older of the group's two snapshot files
 // covers (invariant D2). A snapshot file is a copy of the group's state at one index, so each new
