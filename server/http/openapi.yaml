@@ -1625,7 +1625,7 @@ paths:
       summary: Scrape the metrics of this node
       responses:
         "200":
-          description: Prometheus's text format. docs/operating/metrics.md lists the metrics.
+          description: Prometheus's text format. docs/reference/metrics.md lists the metrics.
           content: {text/plain: {}}
         default: {$ref: "#/components/responses/Error"}
 

@@ -367,7 +367,8 @@ std::vector<Setting> top_level_settings() {
        "URL of the web UI, for links and behind a proxy, such as https://example.com/logs/"},
       {"data", text(&Options::data, check_data), "data directory; created if it does not exist"},
       {"join", text(&Options::join, check_optional_address),
-       "address of a node in the cluster to join (HOST:PORT)"},
+       "address of a node in the cluster to join (HOST:PORT); without it or --peers, a new node "
+       "starts a new cluster"},
       {"peers", text(&Options::peers, check_peers),
        "addresses of all nodes (HOST:PORT,...), identical on every node; replaces --join"},
       {"token_file", text(&Options::token_file),
@@ -375,7 +376,8 @@ std::vector<Setting> top_level_settings() {
       {"advertise", text(&Options::advertise, check_optional_address),
        "address advertised to clients and other nodes (default: listen)"},
       {"zone", text(&Options::zone),
-       "rack or data center of this node; replicas are spread across zones"},
+       "rack or data center of this node; replicas are spread across zones (default: each node is "
+       "its own failure domain)"},
       {"zone_file", text(&Options::zone_file), "file that contains the zone, unless zone is set"},
       {"insecure", yes_or_no(&Options::insecure),
        "allow access without encryption or authentication; for trusted networks only"},
@@ -383,7 +385,8 @@ std::vector<Setting> top_level_settings() {
        "number of data groups in a new data directory (1-1024); if set, no groups are added "
        "automatically"},
       {"reactor_threads", value_or("auto", &Options::reactors, parse_thread_count, print_count),
-       "threads that run connections and groups (1-256, or auto: number of cores minus one)"},
+       "threads that run connections and groups (1-256, or auto: the number of cores, or the "
+       "container's CPU limit, minus one)"},
       {"flush_threads", count(&Options::flush_threads, 1, 256),
        "threads that write and sync logs (1-256)"},
       {"compression_threads",
@@ -395,12 +398,12 @@ std::vector<Setting> top_level_settings() {
       {"compress_segments", yes_or_no(&Options::compress_segments),
        "compress sealed segments (disable: --compress-segments=false)"},
       {"seal_after", value_or("off", &Options::seal_after, parse_maintenance_period, exact_period),
-       "compress the newest records after this long without appends, or twice this long with (or "
-       "off)"},
+       "compress the newest records after this long without appends, or twice this long with (1s "
+       "to 365d, or off)"},
       {"purge_interval",
        value_or("off", &Options::purge_interval, parse_maintenance_period, exact_period),
-       "start to remove deleted records from the disk at most this long after their deletion (or "
-       "off)"},
+       "start to remove deleted records from the disk at most this long after their deletion (1s "
+       "to 365d, or off)"},
       {"port_file", text(&Options::port_file),
        "write the bound port to this file once the node is ready"},
   };
@@ -412,11 +415,11 @@ std::vector<Setting> section_settings() {
        "rebuild a node's replicas elsewhere after it is unreachable this long (at least 10s)"},
       {"cluster.snapshot_rate",
        value_or("unlimited", &Options::snapshot_rate, parse_snapshot_rate, print_rate),
-       "maximum rate at which this node sends snapshots to new or lagging replicas (such as "
-       "500MiB/s, or unlimited)"},
+       "maximum rate at which this node sends snapshots to new or lagging replicas (at least "
+       "2MiB/s, or unlimited)"},
       {"access.max_staleness",
        value_or("off", &Options::access_max_staleness, parse_max_staleness, exact_period),
-       "stop serving users after this long without a metadata quorum (or off)"},
+       "stop serving users after this long without a metadata quorum (3s to 365d, or off)"},
       {"audit.mode", text(&Options::audit_mode, check_audit_mode),
        "record who changes what: on, off, or auto: once the cluster has users"},
       {"audit.retention",
@@ -435,9 +438,9 @@ std::vector<Setting> section_settings() {
       {"tls.hsts", value_or("off", &Options::tls_hsts, parse_maintenance_period, exact_period),
        "how long browsers insist on HTTPS for this host name, on all ports (1s to 365d, or off)"},
       {"log.level", text(&Options::log_level, check_log_level),
-       "trace, debug, info, warn or error"},
+       "level of the node's own log: trace, debug, info, warn or error"},
       {"log.format", value(&Options::log_format, parse_log_format, print_log_format),
-       "human, json or logfmt"},
+       "format of the node's own log: human, json or logfmt"},
       {"streams.shards", count(&Options::stream_shards, 1, 1024),
        "default number of shards of a new stream (1-1024)"},
       {"streams.retention",
@@ -446,12 +449,14 @@ std::vector<Setting> section_settings() {
       {"streams.retention_bytes",
        value_or("unlimited", &Options::stream_retention_bytes, parse_default_retention_bytes,
                 exact_size),
-       "default size above which a stream's oldest records are deleted (or unlimited)"},
+       "default size of a stream, across all shards, above which its oldest records are deleted "
+       "(such as 100GiB, or unlimited)"},
       {"streams.local_retention",
        value_or("off", &Options::stream_local_retention, parse_period, exact_period),
        "default age at which records move from the disks to backup.url (such as 7d, or off)"},
       {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
-       "when limits.disk may delete records of streams that log inputs create (or never)"},
+       "when limits.disk may delete records of streams that log inputs create (after:DURATION, or "
+       "never)"},
       {"syslog.udp", value(&Options::syslog_udp, parse_syslog_listener, print_syslog_listener),
        "receive syslog over UDP on this address (HOST:PORT, :PORT such as :514, or off)"},
       {"syslog.tcp", value(&Options::syslog_tcp, parse_syslog_listener, print_syslog_listener),
@@ -486,8 +491,8 @@ std::vector<Setting> operations_settings() {
        value_or("forever", &Options::backup_retention, parse_backup_period, exact_period),
        "age at which backups are deleted; the latest is always kept (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
-       "maximum rate at which a backup reads records (such as 50MiB/s; with a tier, unlimited "
-       "unless set)"},
+       "maximum rate at which a backup reads records (at least 64KiB/s, or unlimited; with a tier, "
+       "unlimited unless set)"},
       {"backup.key_file", text(&Options::backup_key_file),
        "encrypt backups with the first key in this file (see logctl backups create-key)"},
       {"limits.connections_per_user", count(&Options::connections_max, 1, 65536),
@@ -500,7 +505,8 @@ std::vector<Setting> operations_settings() {
       {"limits.query_timeout", value(&Options::query_timeout, parse_query_timeout, exact_period),
        "timeout for non-streaming HTTP queries, such as counts and LogQL"},
       {"shutdown.delay", value(&Options::shutdown_delay, parse_shutdown_delay, exact_period),
-       "time to keep serving after SIGTERM, so that load balancers can remove the node"},
+       "time to keep serving after SIGTERM, so that load balancers can remove the node (at most "
+       "1m)"},
       {"outbound.allow", text(&Options::outbound_allow, check_networks),
        "internal networks that alert receivers and identity providers may be in, as "
        "10.0.0.0/8,..."},

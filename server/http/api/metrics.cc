@@ -52,7 +52,8 @@ HandlerResult serve_cluster_state(const HandlerContext& backend, Exchange& excha
 
 namespace {
 
-// GET /metrics. docs/operating/metrics.md describes each metric.
+// GET /metrics. `./dev docs` generates docs/reference/metrics.md from the help texts. A metric may
+// have no series on a new node, so its text ends with its labels: ". Labels: a, b (x or y)".
 
 std::vector<MetricLabel> group_labels(const wire::GroupStatus& group) {
   return {{.name = "group", .value = std::to_string(group.group())}};
@@ -61,7 +62,7 @@ std::vector<MetricLabel> group_labels(const wire::GroupStatus& group) {
 void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
   using Group = wire::GroupStatus;
   const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
-    out.begin(type, name, help);
+    out.begin(type, name, fmt::format("{}. Labels: group", help));
     for (const Group& group : stat.groups())
       out.add(std::invoke(value, group), group_labels(group));
   };
@@ -69,20 +70,22 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
       [](const Group& group) { return group.role() == "leader" ? 1 : 0; });
   // Non-voters never detect the loss of their leader.
   out.begin(MetricType::kGauge, "raft_group_has_leader",
-            "1 if this node knows the leader of the group. Reported by voters only");
+            "1 if this node knows the leader of the group. Reported by voters only. Labels: group");
   for (const Group& group : stat.groups()) {
     const bool votes = std::ranges::count(group.voters(), stat.node_id()) > 0 &&
                        std::ranges::count(group.learners(), stat.node_id()) == 0;
     if (!votes || !group.corruption().empty()) continue;
     out.add(group.has_leader() ? 1 : 0, group_labels(group));
   }
-  add(MetricType::kGauge, "raft_group_term", "Current Raft term of the group", &Group::term);
+  add(MetricType::kGauge, "raft_group_term",
+      "Current Raft term of the group, which increases with each election", &Group::term);
   add(MetricType::kGauge, "raft_group_healthy",
       "0 if the replica is corrupt or its log cannot be appended to", [](const Group& group) {
         return group.corruption().empty() && group.error().empty() ? 1 : 0;
       });
   add(MetricType::kCounter, "raft_group_committed_entries_total",
-      "Entries that this node knows to be committed", &Group::commit);
+      "Entries that this node knows to be committed, each a batch of records; survives restarts",
+      &Group::commit);
   add(MetricType::kGauge, "raft_group_unapplied_entries", "Committed entries not yet applied",
       [](const Group& group) {
         return group.commit() - std::min(group.commit(), group.applied());
@@ -97,7 +100,7 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
       "Segments from which erased or deleted records are still to be removed",
       &Group::unpurged_segments);
   add(MetricType::kCounter, "raft_group_deleted_entries_total",
-      "Entries deleted by retention and trims",
+      "Entries deleted by retention and trims; survives restarts",
       [](const Group& group) { return group.log_first() == 0 ? 0 : group.log_first() - 1; });
 }
 
@@ -105,12 +108,14 @@ void add_groups(MetricsWriter& out, const wire::StatReply& stat) {
 void add_offloading(MetricsWriter& out, const wire::StatReply& stat) {
   using Tier = wire::TierStatus;
   const auto gauge = [&](std::string_view name, std::string_view help, auto value) {
-    out.begin(MetricType::kGauge, name, help);
+    out.begin(MetricType::kGauge, name,
+              fmt::format("{}. Only for groups with a tiered stream. Labels: group", help));
     for (const wire::GroupStatus& group : stat.groups()) {
       if (group.has_tier()) out.add(std::invoke(value, group.tier()), group_labels(group));
     }
   };
-  gauge("raft_group_offloaded_bytes", "Size of the records that only the backup location has",
+  gauge("raft_group_offloaded_bytes",
+        "Uncompressed size of the records that only the backup location has",
         &Tier::offloaded_bytes);
   gauge("raft_group_unpublished_bytes",
         "Size of the records of tiered streams that wait for a backup", &Tier::unpublished_bytes);
@@ -121,11 +126,12 @@ void add_offloading(MetricsWriter& out, const wire::StatReply& stat) {
 
 void add_rejections(MetricsWriter& out, const Rejections& rejections) {
   out.begin(MetricType::kCounter, "http_rejected_records_total",
-            "Records in Loki, OTLP and Elasticsearch requests that were not stored")
+            "Records in Loki, OTLP and Elasticsearch requests that were not stored. Requests that "
+            "were rejected before decoding are not counted. Labels: reason (forbidden or invalid)")
       .add(rejections.forbidden_records.load(), {{.name = "reason", .value = "forbidden"}})
       .add(rejections.invalid_records.load(), {{.name = "reason", .value = "invalid"}});
   out.counter("http_rate_limited_writes_total",
-              "HTTP writes refused because the user exceeded the write quota",
+              "HTTP writes refused with status 429 because the user exceeded the write quota",
               rejections.rate_limited_requests.load());
 }
 
@@ -138,9 +144,13 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
     if (!reason.empty()) labels.push_back({.name = "reason", .value = std::string(reason)});
     out.add((counters->*counter).load(), labels);
   };
-  out.begin(MetricType::kCounter, "syslog_stored_messages_total", "Syslog messages appended");
+  out.begin(
+      MetricType::kCounter, "syslog_stored_messages_total",
+      "Syslog messages appended. The syslog metrics are absent unless the node receives syslog");
   add(&Counters::stored);
-  out.begin(MetricType::kCounter, "syslog_dropped_messages_total", "Syslog messages not stored");
+  out.begin(
+      MetricType::kCounter, "syslog_dropped_messages_total",
+      "Syslog messages not stored. Labels: reason (kernel, overload, not_allowed or rejected)");
   add(&Counters::dropped_by_kernel, "kernel");
   add(&Counters::dropped_for_overload, "overload");
   add(&Counters::dropped_not_allowed, "not_allowed");
@@ -151,13 +161,14 @@ void add_syslog(MetricsWriter& out, const syslog::Counters* counters) {
   out.begin(MetricType::kGauge, "syslog_queued_messages", "Syslog messages waiting to be appended");
   add(&Counters::queued);
   out.begin(MetricType::kCounter, "syslog_refused_connections_total",
-            "Syslog connections from addresses that are not allowed, or above the limit");
+            "Syslog connections from outside syslog.allow, or above the connection limit");
   add(&Counters::refused_connections);
 }
 
 void add_ingest_rules(MetricsWriter& out, const NodeIngestRules::Counts& rules) {
   out.begin(MetricType::kCounter, "ingest_rule_records_total",
-            "Records that have matched the filter of an ingest rule on this node");
+            "Records that have matched the filter of an ingest rule on this node, including "
+            "retries. Labels: rule, outcome (unchanged, changed, dropped or failed)");
   for (const auto& [name, counts] : rules) {
     for (const auto& [outcome, records] : {std::pair{"unchanged", counts.unchanged},
                                            {"changed", counts.changed},
@@ -170,9 +181,12 @@ void add_ingest_rules(MetricsWriter& out, const NodeIngestRules::Counts& rules) 
 
 void add_audit(MetricsWriter& out, const AuditLog* audit) {
   if (audit == nullptr) return;
-  out.gauge("audit_pending_events", "Committed audit events that are not in the audit log yet",
+  out.gauge("audit_pending_events",
+            "Committed audit events that are not in the audit log yet; at 10,000, changes need the "
+            "cluster token",
             audit->pending());
-  out.counter("audit_dropped_events_total", "Audit events that this node has only counted",
+  out.counter("audit_dropped_events_total",
+              "Audit events that this node has only counted, because they exceeded its limits",
               audit->dropped());
 }
 
@@ -183,16 +197,20 @@ void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string
   for (const Pool& pool : stat.pools()) {
     if (pool.in_bytes() == (unit == "bytes")) pools.push_back(&pool);
   }
-  out.begin(MetricType::kGauge, fmt::format("pool_capacity_{}", unit), "Capacity of the pool");
+  out.begin(MetricType::kGauge, fmt::format("pool_capacity_{}", unit),
+            unit == "bytes" ? "Capacity of a pool of memory. Labels: pool"
+                            : "Capacity of a pool of requests, jobs or connections. Labels: pool");
   for (const Pool* const pool : pools) {
     out.add(pool->size(), {{.name = "pool", .value = pool->name()}});
   }
-  out.begin(MetricType::kGauge, fmt::format("pool_used_{}", unit), "Amount of the pool in use");
+  out.begin(MetricType::kGauge, fmt::format("pool_used_{}", unit),
+            "Amount of the pool in use. Labels: pool");
   for (const Pool* const pool : pools) {
     out.add(pool->used(), {{.name = "pool", .value = pool->name()}});
   }
   out.begin(MetricType::kGauge, fmt::format("pool_user_used_{}", unit),
-            "Amount of the pool held by its largest users");
+            "Amount of the pool held by its five largest accounts. Only administrators see other "
+            "users. Labels: pool, user, use (read, write, search or connections)");
   for (const Pool* const pool : pools) {
     for (const wire::PoolAccount& account : pool->largest()) {
       // Addresses would create an unbounded number of series.
@@ -207,10 +225,12 @@ void add_pool_usage(MetricsWriter& out, const wire::StatReply& stat, std::string
 constexpr double kSecondsPerMicro = 1e-6;
 
 void add_cpu_limiter(MetricsWriter& out, const CpuLimiterStats& stats) {
-  out.gauge("background_cpu_limit_cores", "Cores that searches and compression may use",
+  out.gauge("background_cpu_limit_cores",
+            "Cores that searches and compression may use; all of them unless appends are delayed",
             stats.limit_cores.load());
   out.counter("background_throttled_seconds_total",
-              "Time that threads have slept to stay within the background CPU limit",
+              "Time that threads have slept to stay within the background CPU limit, summed over "
+              "the threads",
               static_cast<double>(stats.throttled_us.load()) * kSecondsPerMicro);
   out.counter("scheduling_delay_seconds_total",
               "Time without a free core while appends and background work were running",
@@ -220,7 +240,7 @@ void add_cpu_limiter(MetricsWriter& out, const CpuLimiterStats& stats) {
 void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
   using Pool = wire::PoolStatus;
   const auto add = [&](MetricType type, std::string_view name, std::string_view help, auto value) {
-    out.begin(type, name, help);
+    out.begin(type, name, fmt::format("{}. Labels: pool", help));
     for (const Pool& pool : stat.pools()) {
       out.add((pool.*value)(), {{.name = "pool", .value = pool.name()}});
     }
@@ -231,14 +251,16 @@ void add_pools(MetricsWriter& out, const wire::StatReply& stat) {
       &Pool::waiting);
   add(MetricType::kCounter, "pool_waits_total", "Requests that had to wait for the pool",
       &Pool::waits);
-  add(MetricType::kCounter, "pool_refusals_total", "Requests refused by the pool", &Pool::refusals);
+  add(MetricType::kCounter, "pool_refusals_total",
+      "Requests refused by the pool; for logins, evicted connections", &Pool::refusals);
 }
 
 void add_certificate(MetricsWriter& out, const wire::StatReply& stat, const NodeInfo& info) {
   const wire::CertificateStatus& certificate = stat.certificate();
-  out.gauge_if(stat.has_certificate(), "certificate_expiration_timestamp_seconds",
-               "Unix time at which the TLS certificate chain expires",
-               to_seconds(info.certificate_expiration().value_or(WallTime()).time_since_epoch()));
+  out.gauge_if(
+      stat.has_certificate(), "certificate_expiration_timestamp_seconds",
+      "Unix time of the earliest expiry in the certificate chain for HTTPS and Kafka clients",
+      to_seconds(info.certificate_expiration().value_or(WallTime()).time_since_epoch()));
   out.gauge_if(stat.has_certificate(), "certificate_valid",
                "0 if the TLS certificate has expired or is not valid yet",
                certificate.valid() ? 1 : 0);
@@ -249,7 +271,8 @@ void add_certificate(MetricsWriter& out, const wire::StatReply& stat, const Node
 
 void add_retained_memory(MetricsWriter& out, const wire::RetainedMemory& memory) {
   out.begin(MetricType::kGauge, "retained_memory_bytes",
-            "Memory that grows with the retained data");
+            "Estimate of the memory that grows with the retained data. Labels: use (segments or "
+            "producers)");
   out.add(memory.segment_bytes(), {{.name = "use", .value = "segments"}});
   out.add(memory.producer_bytes(), {{.name = "use", .value = "producers"}});
   out.gauge("retained_memory_limit_bytes", "The part of limits.memory for retained data",
@@ -260,19 +283,23 @@ void add_retained_memory(MetricsWriter& out, const wire::RetainedMemory& memory)
 void add_disk_limit(MetricsWriter& out, const wire::StatReply& stat) {
   const wire::DiskLimitStatus& limit = stat.disk_limit();
   out.gauge_if(stat.has_disk_limit(), "disk_limit_bytes",
-               "Disk space that the logs may take (limits.disk)", limit.limit_bytes());
+               "Disk space that the logs may take (limits.disk); absent without a limit",
+               limit.limit_bytes());
   out.gauge_if(stat.has_disk_limit(), "disk_limit_used_bytes",
                "Disk space that counts toward the limit", limit.used_bytes());
   out.gauge_if(stat.has_disk_limit(), "disk_limit_blocked",
-               "1 if the logs exceed the limit and nothing more can be evicted",
+               "1 if the logs exceed the limit and nothing more can be evicted, also if "
+               "compression is behind or the limit is not confirmed",
                limit.warning().empty() ? 0 : 1);
-  out.counter("evicted_records_total", "Records that this node has deleted for a disk limit",
+  out.counter("evicted_records_total",
+              "Records that this node, as a leader, has deleted for the disk limit of any replica",
               stat.evicted_records());
 }
 
 void add_trims(MetricsWriter& out, const TrimCounters& trimmed) {
   out.begin(MetricType::kCounter, "deleted_records_total",
-            "Records that this node has trimmed as a leader");
+            "Records that this node has trimmed as a leader. Erasures, compaction and deleted "
+            "streams are not included. Labels: cause (age, size, disk_limit, request or recovery)");
   for (std::size_t i = 0; i < TrimCause::kLabels.size(); ++i) {
     out.add(trimmed.records(static_cast<TrimCause::Kind>(i)),
             {{.name = "cause", .value = std::string(TrimCause::kLabels.at(i))}});
@@ -283,8 +310,8 @@ void add_tier_cache(MetricsWriter& out, const TierCache* cache) {
   const TierCache::Stats stats = cache == nullptr ? TierCache::Stats() : cache->stats();
   out.counter("tier_downloads_total",
               "Objects that readers have requested from the backup location", stats.downloads);
-  out.counter("tier_download_failures_total", "Downloads from the backup location that failed",
-              stats.failures);
+  out.counter("tier_download_failures_total",
+              "Downloads from the backup location that failed after their retries", stats.failures);
   out.counter("tier_downloaded_bytes_total",
               "Bytes that readers have received from the backup location", stats.downloaded_bytes);
   out.counter("tier_cache_hits_total", "Uses of a downloaded object after its first one",
@@ -294,7 +321,8 @@ void add_tier_cache(MetricsWriter& out, const TierCache* cache) {
 
 void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
   const wire::CompactionTotals& totals = stat.compaction();
-  out.counter("compactions_total", "Compactions that this node has completed", totals.completed());
+  out.counter("compactions_total", "Compactions that this node has completed as a leader",
+              totals.completed());
   out.counter("compaction_failures_total", "Attempts to compact a shard that ended with an error",
               totals.failed());
   out.counter("compaction_read_bytes_total", "Bytes that compactions have read",
@@ -315,7 +343,8 @@ void add_compaction(MetricsWriter& out, const wire::StatReply& stat) {
 void add_backups(MetricsWriter& out, const wire::StatReply& stat) {
   const wire::BackupStatus& backup = stat.backup();
   out.gauge_if(stat.has_backup(), "backup_age_seconds",
-               "Time since the start of the latest complete backup",
+               "Time since the start of the latest complete backup, or since the node began to "
+               "wait for the first. The backup metrics are absent without backup.url",
                static_cast<double>(backup.age_ms()) / 1000);
   out.gauge_if(stat.has_backup(), "backup_interval_seconds",
                "Configured backup interval (backup.interval)",
@@ -333,7 +362,8 @@ void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
                "Rules whose evaluation fails. Reported by the node that evaluates them",
                status.failing);
   out.gauge_if(status.evaluates, "alert_evaluation_lag_seconds",
-               "Time for which the most delayed evaluation has been due. Reported by the same node",
+               "Time for which the most delayed evaluation has been due. Reported by the node that "
+               "evaluates the rules",
                to_seconds(status.lag));
   out.counter("alert_deliveries_total", "Requests to the receivers of alerts", status.deliveries);
   out.counter("alert_delivery_failures_total", "Requests to the receivers of alerts that failed",
@@ -341,8 +371,10 @@ void add_alerting(MetricsWriter& out, const AlertingStatus& status) {
 }
 
 void add_problems(MetricsWriter& out, const HandlerContext& backend) {
-  out.begin(MetricType::kGauge, "problem",
-            "1 for each problem of the cluster, as this node sees it");
+  out.begin(
+      MetricType::kGauge, "problem",
+      "1 for each problem of the cluster, as this node sees it. A scrape takes 2 s while another "
+      "node is silent. Labels: code, severity, host (empty if it concerns no single node)");
   const auto state = backend.cluster.get(backend);
   if (!state) return;
   std::set<std::array<std::string, 3>> series;
@@ -415,7 +447,10 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
   };
   bool known = list && !list->missing;
   std::vector<StreamLag> lags;
-  out.begin(MetricType::kGauge, "consumer_members", "Members of the consumer group");
+  out.begin(MetricType::kGauge, "consumer_members",
+            "Members of the consumer group. Only the leader of group 0 reports the consumer "
+            "metrics, and only for consumer groups on which the user has the group permission. "
+            "Labels: consumer_group");
   for (std::size_t i = 0; list && i < list->groups.size(); ++i) {
     const ConsumerGroup& group = list->groups[i];
     const Requirement requirement{.permission = Permission::kGroup, .name = group.name};
@@ -427,17 +462,35 @@ void add_consumers(MetricsWriter& out, const HandlerContext& backend, const Call
             });
   }
   out.begin(MetricType::kGauge, "consumer_lag_partial",
-            "1 if a shard has records but no committed offset, so that the lag is a lower bound");
+            "1 if a shard has records but no committed offset, so that the lag is a lower bound. "
+            "Labels: consumer_group, stream");
   for (const StreamLag& lag : lags) out.add(lag.partial ? 1 : 0, lag.labels);
   known = known && std::ranges::none_of(lags, &StreamLag::partial);
   std::erase_if(lags, [](const StreamLag& lag) { return !lag.committed; });
-  out.begin(MetricType::kGauge, "consumer_lag_records", "Records after the committed offsets");
+  out.begin(MetricType::kGauge, "consumer_lag_records",
+            "Records after the committed offsets, up to 5 s ago; absent if nothing was committed. "
+            "Labels: consumer_group, stream (empty if the user has no permission on it)");
   for (const StreamLag& lag : lags) out.add(lag.records, lag.labels);
   out.begin(MetricType::kGauge, "consumer_lag_seconds",
-            "Age of the oldest record after the committed offsets");
+            "Age of the oldest record after the committed offsets; a lower bound if that record is "
+            "offloaded and cannot be downloaded in time. Labels: consumer_group, stream");
   for (const StreamLag& lag : lags) out.add(to_seconds(lag.time), lag.labels);
-  out.gauge_if(reports, "consumer_lag_known",
-               "0 if the lag of a consumer group is missing or partial", known ? 1 : 0);
+  out.gauge_if(
+      reports, "consumer_lag_known",
+      "0 if the lag of a consumer group is missing or partial. It is missing if a shard does not "
+      "respond within 2 s, or if all consumer groups together read more than about 100,000 shards",
+      known ? 1 : 0);
+}
+
+// The standard metrics of the Prometheus client libraries.
+std::string process_metrics(const wire::StatReply& stat, const NodeInfo& info) {
+  MetricsWriter out("process_");
+  out.gauge("start_time_seconds", "Unix time at which the process started",
+            to_seconds(info.start_time.time_since_epoch()));
+  out.counter("cpu_seconds_total", "CPU time of the process",
+              static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
+  out.gauge("resident_memory_bytes", "Resident memory of the process", stat.resident_bytes());
+  return out.text();
 }
 
 }  // namespace
@@ -448,7 +501,7 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   members.mutable_cluster();
   const int nodes = backend.call_node(exchange.caller(), std::move(members)).cluster().nodes_size();
   MetricsWriter out;
-  out.begin(MetricType::kGauge, "build_info", "Always 1")
+  out.begin(MetricType::kGauge, "build_info", "Always 1. Labels: version, node")
       .add(1, {{.name = "version", .value = stat.version()},
                {.name = "node", .value = std::to_string(stat.node_id())}});
   out.gauge("feature_level", "The feature level that is in effect on this node",
@@ -460,12 +513,15 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
               stat.appended_records());
   out.counter("appended_bytes_total", "Bytes appended to the groups that this node leads",
               stat.appended_bytes());
-  out.counter("append_failures_total", "Appends that were refused or failed",
+  out.counter("append_failures_total",
+              "Appends that were refused or failed; clients retry most of them",
               backend.latencies.append_failures.load());
   out.histogram("append_duration_seconds", "Time from the arrival of an append to its reply",
                 backend.latencies.append);
   out.histogram("flush_duration_seconds", "Time to write and sync a log", backend.latencies.flush);
-  out.begin(MetricType::kGauge, "connections", "Open connections")
+  out.begin(MetricType::kGauge, "connections",
+            "Open connections. Labels: protocol (native, which includes Kafka clients and peers; "
+            "http; or syslog)")
       .add(stat.connections(), {{.name = "protocol", .value = "native"}})
       .add(backend.connections(), {{.name = "protocol", .value = "http"}});
   if (backend.syslog != nullptr) {
@@ -473,9 +529,12 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   }
   out.gauge("disk_free_bytes", "Free space on the file system of the data directory",
             stat.disk_free_bytes());
-  out.gauge("disk_full", "1 if appends are refused for lack of space", stat.disk_full() ? 1 : 0);
+  out.gauge("disk_full",
+            "1 if appends are refused for lack of space, or a follower has no room for a batch of "
+            "8 MiB or for a snapshot",
+            stat.disk_full() ? 1 : 0);
   out.gauge("clock_offset_seconds",
-            "Offset of this node's wall clock from those of the other nodes",
+            "Offset of this node's wall clock from those of the other nodes; negative if behind",
             static_cast<double>(stat.clock_ahead_us()) * kSecondsPerMicro);
   add_rejections(out, backend.rejections);
   add_syslog(out, backend.syslog);
@@ -483,8 +542,10 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_audit(out, backend.authenticator.node().audit.get());
   add_pools(out, stat);
   add_retained_memory(out, stat.retained_memory());
-  out.counter("stalls_total", "Tasks that have stalled a reactor or the alert evaluator",
-              backend.node.info.stalls());
+  out.counter(
+      "stalls_total",
+      "Tasks that have stalled a reactor or the alert evaluator for more than 100 ms of CPU time",
+      backend.node.info.stalls());
   add_cpu_limiter(out, backend.latencies.cpu_limiter);
   add_disk_limit(out, stat);
   add_trims(out, backend.node.resources.trimmed);
@@ -497,14 +558,8 @@ HandlerResult serve_metrics(const HandlerContext& backend, Exchange& exchange) {
   add_groups(out, stat);
   add_offloading(out, stat);
   add_consumers(out, backend, exchange.caller(), stat);
-  // The standard metrics of the Prometheus client libraries.
-  MetricsWriter process("process_");
-  process.gauge("start_time_seconds", "Unix time at which the process started",
-                to_seconds(backend.node.info.start_time.time_since_epoch()));
-  process.counter("cpu_seconds_total", "CPU time of the process",
-                  static_cast<double>(stat.cpu_us()) * kSecondsPerMicro);
-  process.gauge("resident_memory_bytes", "Resident memory of the process", stat.resident_bytes());
-  return Reply{.type = "text/plain; version=0.0.4", .body = out.text() + process.text()};
+  return Reply{.type = "text/plain; version=0.0.4",
+               .body = out.text() + process_metrics(stat, backend.node.info)};
 }
 
 }  // namespace lignum::server::http
