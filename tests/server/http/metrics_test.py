@@ -4,7 +4,8 @@ import json
 import re
 import time
 
-from tests.harness import ROOT
+from tests.e2e.documentation.reference_pages import parse_metrics
+from tests.harness import ROOT, free_port, wait_until
 
 OPERATING = ROOT / "docs/operating"
 DEPLOY = ROOT / "server/deploy"
@@ -45,10 +46,26 @@ def test_troubleshooting_guide_has_each_problem_and_its_severity():
     assert set(re.findall(r"^### (\w+)\n\n(\w+)", page, re.M)) == kinds
 
 
+def test_help_of_each_metric_names_its_labels(cluster):
+    """The reference page takes the labels from there."""
+    node = cluster.start_node("--syslog-udp", f"127.0.0.1:{free_port()}")
+    node.logctl("streams", "create", "app")
+    node.logctl("ingest-rules", "add", "hide", "app", '| mask "secret"')
+    node.logctl("append", "app", stdin="secret\n")
+    node.logctl("read", "app", "--group", "export")
+    wait_until(lambda: any(name.startswith("consumer_lag_records") for name in node.metrics()))
+    text = node.call("/metrics").ok().text
+    declared = {metric.name: metric.labels for metric in parse_metrics(text)}
+    for name, labels in re.findall(r"^(\w+)(?:\{(.*)\})? \S+$", text, re.M):
+        # The series of a histogram have suffixes.
+        if name in declared:
+            expected = re.findall(r"\w+", re.sub(r"\(.*?\)", "", declared[name]))
+            assert re.findall(r'(\w+)="', labels) == expected, name
+
+
 def test_docs_alerts_and_dashboard_use_the_metrics_of_a_node(node):
     metrics = metrics_of(node)
     page = (OPERATING / "metrics.md").read_text()
-    assert metrics and dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", page, re.M)) == metrics
     dashboard = json.loads((DEPLOY / "helm/files/lignum.json").read_text())
     queries = " ".join(target["expr"] for panel in dashboard["panels"]
                        for target in panel.get("targets", []))
