@@ -2,7 +2,7 @@
 
 // One handler for each Kafka API. Each fills in `job.response`, either immediately or through
 // operations that it starts on the job (request_context.h). docs/design/0021-kafka.md explains the
-// replies.
+// unusual replies.
 //
 // A Job holds one decoded request and its response. The comments below name the file that defines
 // each handler.

@@ -42,7 +42,7 @@
 // and the log does not open.
 //
 // See storage/log/log.h for threading and guarantees, and docs/design/0002-segmented-log.md for
-// deviations.
+// the design.
 
 #include <atomic>
 #include <cstddef>

@@ -457,7 +457,7 @@ bool LifecycleScenario::replace_node() {
   return true;
 }
 
-// A known limit of feature level 1 (docs/operating/disk-limit.md, "Replacing a node"): a replica
+// A known limit of feature level 1 (docs/operating/upgrading.md, "Until you finalize"): a replica
 // keeps its old records until a snapshot is installed, and may lack room for both. An empty replica
 // has no such excuse.
 void LifecycleScenario::wipe_stuck_node() {

@@ -1,7 +1,7 @@
 #pragma once
 
 // Paces the replies to the live tails of a data group, so that a shard with many readers does not
-// delay appends (docs/design/0055-append-latency.md).
+// delay appends (docs/design/0031-budgets.md).
 //
 // Native tails, HTTP followers and Kafka consumers all follow a shard with long polls. A reply
 // costs the reactor about as much as an append, however few records it has. If a shard has more
