@@ -164,6 +164,27 @@ lignum_library(lignum_tail
   PUBLIC lignum_client lignum_pipeline lignum_text lignum_wire Boost::json
   PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
 
+# LogQL, for logctl, the HTTP front end, alerts and the searches of a node.
+lignum_library(lignum_logql
+  SOURCES
+    logql/block_stages.cc
+    logql/derived_labels.cc
+    logql/filter.cc
+    logql/humanize.cc
+    logql/labels.cc
+    logql/lexer.cc
+    logql/log_query.cc
+    logql/logql.cc
+    logql/metric_evaluation.cc
+    logql/parser_stages.cc
+    logql/planner.cc
+    logql/range_aggregation.cc
+    logql/range_pushdown.cc
+    logql/stages.cc
+    logql/template.cc
+  PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
+  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
+
 # The hash chain of the audit log.
 lignum_library(lignum_audit_chain FRONT_END
   SOURCES

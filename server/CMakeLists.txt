@@ -128,27 +128,6 @@ lignum_library(lignum_search
     search/scan.cc
   PUBLIC lignum_log lignum_column_search lignum_pipeline lignum_query)
 
-# LogQL, for the HTTP front end, for alerts and for the searches of a node.
-lignum_library(lignum_logql
-  SOURCES
-    logql/block_stages.cc
-    logql/derived_labels.cc
-    logql/filter.cc
-    logql/humanize.cc
-    logql/labels.cc
-    logql/lexer.cc
-    logql/log_query.cc
-    logql/logql.cc
-    logql/metric_evaluation.cc
-    logql/parser_stages.cc
-    logql/planner.cc
-    logql/range_aggregation.cc
-    logql/range_pushdown.cc
-    logql/stages.cc
-    logql/template.cc
-  PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
-  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
-
 # Verifies JSON Web Tokens.
 lignum_library(lignum_jwt FRONT_END
   SOURCES

@@ -9,13 +9,13 @@
 #include <string_view>
 #include <utility>
 
+#include "net/logql/template.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_state.h"
-#include "server/logql/template.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/text/utf8.h"
 

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "net/logql/template.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/alerts/rule_state.h"
-#include "server/logql/template.h"
 
 namespace lignum::server::alerts {
 

@@ -18,14 +18,14 @@
 #include <string_view>
 #include <vector>
 
+#include "net/logql/logql.h"
+#include "net/logql/metric_expr.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_expr.h"
 #include "server/search/interval_sink.h"
 #include "storage/format/feature_level.h"
 #include "storage/query/exec/row_block.h"

@@ -15,6 +15,9 @@
 #include <utility>
 #include <vector>
 
+#include "net/logql/labels.h"
+#include "net/logql/logql.h"
+#include "net/logql/stages.h"
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
@@ -25,9 +28,6 @@
 #include "server/alerts/rule_state.h"
 #include "server/alerts/scan.h"
 #include "server/alerts/series_search.h"
-#include "server/logql/labels.h"
-#include "server/logql/logql.h"
-#include "server/logql/stages.h"
 #include "server/search/interval_sink.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/owned_record.h"

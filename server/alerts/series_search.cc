@@ -14,13 +14,13 @@
 #include <variant>
 #include <vector>
 
+#include "net/logql/filter.h"
+#include "net/logql/labels.h"
+#include "net/logql/logql.h"
+#include "net/logql/metric_expr.h"
+#include "net/logql/stages.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_plan.h"
-#include "server/logql/filter.h"
-#include "server/logql/labels.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_expr.h"
-#include "server/logql/stages.h"
 #include "storage/query/pipeline/pipeline.h"
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"

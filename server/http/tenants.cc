@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/filter.h"
 #include "raft/base/error.h"
 #include "server/http/request.h"
-#include "server/logql/filter.h"
 #include "storage/format/record_fields.h"
 #include "storage/query/loki_field_names.h"
 #include "storage/query/query.h"

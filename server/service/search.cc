@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/logql/range_pushdown.h"
 #include "net/proto/client.pb.h"
 #include "net/proto/counts.pb.h"
 #include "net/wire/memory_meter.h"
@@ -26,7 +27,6 @@
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/logql/range_pushdown.h"
 #include "server/search/interval_sink.h"
 #include "server/search/scan.h"
 #include "server/service/authorization.h"

@@ -36,7 +36,7 @@ std::optional<std::string> name_with_label(std::string_view label, const ReadRec
 }
 
 // Returns the spellings of a label that LogQL derives from the record if no field has its name. See
-// server/logql/labels.h and derived_labels.h.
+// net/logql/labels.h and derived_labels.h.
 std::vector<std::string> derived_values(const std::string& label, const ReadRecord& record) {
   if (label == "stream") return {std::string(record.stream)};
   const std::string level(record.level ? level_name(*record.level) : "unknown");

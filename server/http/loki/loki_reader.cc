@@ -19,6 +19,10 @@
 #include "net/client/tail/missing_shards.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
+#include "net/logql/labels.h"
+#include "net/logql/logql.h"
+#include "net/logql/range_pushdown.h"
+#include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -27,10 +31,6 @@
 #include "server/http/exchange.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
-#include "server/logql/labels.h"
-#include "server/logql/logql.h"
-#include "server/logql/range_pushdown.h"
-#include "server/logql/stages.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

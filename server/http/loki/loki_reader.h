@@ -18,6 +18,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/missing_shards.h"
+#include "net/logql/logql.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -25,7 +26,6 @@
 #include "server/http/exchange.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
-#include "server/logql/logql.h"
 
 namespace lignum::server::http {
 

@@ -8,16 +8,16 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/logql.h"
+#include "net/logql/metric_evaluation.h"
+#include "net/logql/metric_expr.h"
+#include "net/logql/range_aggregation.h"
+#include "net/logql/range_pushdown.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/loki/loki_reader.h"
 #include "server/http/loki/replies.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_evaluation.h"
-#include "server/logql/metric_expr.h"
-#include "server/logql/range_aggregation.h"
-#include "server/logql/range_pushdown.h"
 
 namespace lignum::server::http {
 

@@ -5,12 +5,12 @@
 
 #include <vector>
 
+#include "net/logql/logql.h"
+#include "net/logql/metric_evaluation.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/loki_reader.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_evaluation.h"
 
 namespace lignum::server::http {
 

@@ -20,13 +20,13 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/lexer.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "server/http/ingest/push_batch.h"
 #include "server/http/ingest/service_name.h"
 #include "server/http/json_body.h"
 #include "server/http/proto_reader.h"
-#include "server/logql/lexer.h"
 #include "storage/format/compression.h"
 #include "storage/format/level.h"
 #include "storage/format/record_fields.h"

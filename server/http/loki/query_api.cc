@@ -5,6 +5,7 @@
 #include <chrono>
 #include <string>
 
+#include "net/logql/metric_expr.h"  // IWYU pragma: keep
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/exchange.h"
@@ -15,7 +16,6 @@
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
 #include "server/http/routes.h"
-#include "server/logql/metric_expr.h"  // IWYU pragma: keep
 
 namespace lignum::server::http {
 

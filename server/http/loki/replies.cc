@@ -18,12 +18,12 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/labels.h"
+#include "net/logql/metric_evaluation.h"
+#include "net/logql/parser_stages.h"
+#include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
-#include "server/logql/labels.h"
-#include "server/logql/metric_evaluation.h"
-#include "server/logql/parser_stages.h"
-#include "server/logql/stages.h"
 #include "storage/text/encoding.h"
 #include "storage/text/measure.h"
 #include "storage/text/utf8.h"

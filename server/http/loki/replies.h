@@ -18,11 +18,11 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/metric_evaluation.h"
+#include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/types.h"
-#include "server/logql/metric_evaluation.h"
-#include "server/logql/stages.h"
 
 namespace lignum::server::http {
 

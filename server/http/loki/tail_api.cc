@@ -20,6 +20,7 @@
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_query.h"
+#include "net/logql/logql.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -32,7 +33,6 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 #include "server/http/web_socket.h"
-#include "server/logql/logql.h"
 #include "storage/query/query.h"
 
 namespace lignum::server::http {

@@ -19,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/logql/range_pushdown.h"
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/rules.pb.h"
 #include "net/wire/memory_meter.h"
@@ -36,7 +37,6 @@
 #include "server/alerts/scan.h"
 #include "server/alerts/state_budget.h"
 #include "server/alerts/state_log.h"
-#include "server/logql/range_pushdown.h"
 #include "server/search/interval_sink.h"
 #include "server/state/meta/rule_table.h"
 #include "storage/format/decoded_record.h"

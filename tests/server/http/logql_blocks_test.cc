@@ -15,20 +15,20 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/labels.h"
+#include "net/logql/logql.h"
+#include "net/logql/metric_evaluation.h"
+#include "net/logql/metric_expr.h"
+#include "net/logql/parser_stages.h"
+#include "net/logql/range_aggregation.h"
+#include "net/logql/range_pushdown.h"
+#include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
-#include "server/logql/labels.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_evaluation.h"
-#include "server/logql/metric_expr.h"
-#include "server/logql/parser_stages.h"
-#include "server/logql/range_aggregation.h"
-#include "server/logql/range_pushdown.h"
-#include "server/logql/stages.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/search/column_search.h"
 #include "storage/format/decoded_record.h"
@@ -40,7 +40,7 @@
 #include "storage/query/query.h"
 #include "tests/storage/columns/segment_builder.h"
 
-namespace lignum::server::logql {
+namespace lignum::logql {
 namespace {
 
 namespace fixture = columns::fixture;
@@ -491,4 +491,4 @@ TEST(LogqlBlocks, PlainCountOpensNoBlock) {
 }
 
 }  // namespace
-}  // namespace lignum::server::logql
+}  // namespace lignum::logql

@@ -14,23 +14,23 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/logql.h"
+#include "net/logql/metric_evaluation.h"
+#include "net/logql/metric_expr.h"
+#include "net/logql/range_aggregation.h"
+#include "net/logql/range_pushdown.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/loki/replies.h"
-#include "server/logql/logql.h"
-#include "server/logql/metric_evaluation.h"
-#include "server/logql/metric_expr.h"
-#include "server/logql/range_aggregation.h"
-#include "server/logql/range_pushdown.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/record_rows.h"
 #include "storage/query/exec/sink.h"
 #include "storage/query/query.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::server::logql {
+namespace lignum::logql {
 namespace {
 
 using ::testing::HasSubstr;
@@ -317,4 +317,4 @@ TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
 }
 
 }  // namespace
-}  // namespace lignum::server::logql
+}  // namespace lignum::logql

@@ -1,6 +1,6 @@
 // Tests LogQL log queries: selectors, filters, parsers, templates and syntax errors.
 
-#include "server/logql/logql.h"
+#include "net/logql/logql.h"
 
 #include <gtest/gtest.h>
 
@@ -12,15 +12,15 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/labels.h"
+#include "net/logql/stages.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
-#include "server/logql/labels.h"
-#include "server/logql/stages.h"
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 
-namespace lignum::server::logql {
+namespace lignum::logql {
 namespace {
 
 struct Line {
@@ -506,4 +506,4 @@ TEST(Logql, ErrorReportsPosition) {
 }
 
 }  // namespace
-}  // namespace lignum::server::logql
+}  // namespace lignum::logql

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/logql/labels.h"
+#include "net/logql/metric_evaluation.h"
 #include "raft/base/types.h"
-#include "server/logql/labels.h"
-#include "server/logql/metric_evaluation.h"
 #include "storage/format/level.h"
 
 namespace lignum::server::http {
