@@ -87,7 +87,7 @@ The exit status is 5 if no data arrives within --timeout.)help";
 constexpr const char* kTailHelp = R"(
 Examples:
   logctl tail -f app                   # the last 10 records, then new ones
-  logctl tail -f -p warn 'app-*'       # warnings and above of several streams, merged by time
+  logctl tail -f -l warn 'app-*'       # warnings and above of several streams, merged by time
   logctl tail -S 1h -g timeout app     # records of the last hour that match
   logctl tail app host=web1 host=web2  # from either host
   logctl tail app --query 'level:>=warn (timeout OR refused) -user.id:7'
