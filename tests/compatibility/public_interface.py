@@ -11,7 +11,7 @@ import typing
 
 from tests.harness import ROOT, output_of, repository, run
 
-# docs/reference/http-api.md marks these as unstable: they exist for the web UI.
+# server/http/openapi.yaml marks these as unstable: they exist for the web UI.
 UNSTABLE = {"http-route GET /v1/streams/*/hint", "http-route GET /ui/*/*"}
 UNSTABLE_PARAMETERS = {"derived", "names", "only", "progress", "resources"}
 # The values of other labels are the names or numbers of objects.
