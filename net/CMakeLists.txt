@@ -185,6 +185,14 @@ lignum_library(lignum_logql
   PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
   PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
+# Runs LogQL queries through a client.
+lignum_library(lignum_logql_runner FRONT_END
+  SOURCES
+    logql/metric_query.cc
+    logql/query_runner.cc
+  PUBLIC lignum_client lignum_logql
+  PRIVATE lignum_query lignum_tail fmt::fmt)
+
 # The hash chain of the audit log.
 lignum_library(lignum_audit_chain FRONT_END
   SOURCES

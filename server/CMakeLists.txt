@@ -284,7 +284,6 @@ lignum_library(lignum_http FRONT_END
     http/connection.cc
     http/web_socket.cc
     http/loki/labels_api.cc
-    http/loki/metric_query.cc
     http/loki/query_api.cc
     http/loki/tail_api.cc
     http/api/metrics.cc
@@ -297,7 +296,7 @@ lignum_library(lignum_http FRONT_END
     http/ui/page.cc
   PUBLIC lignum_service lignum_client lignum_process lignum_rpc lignum_sso lignum_tls
   PRIVATE lignum_cluster_view lignum_http_formats lignum_ingest lignum_query lignum_tail lignum_parse lignum_text
-    Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
+    lignum_logql_runner Boost::headers Boost::json fmt::fmt OpenSSL::Crypto PkgConfig::XXHASH)
 # The WebSocket of Boost 1.83 (Debian 13) uses std::aligned_storage, which C++23 deprecates.
 target_compile_options(lignum_http PRIVATE -Wno-deprecated-declarations)
 file(GLOB page_files CONFIGURE_DEPENDS http/openapi.yaml http/ui/index.html http/ui/*/*)

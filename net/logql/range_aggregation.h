@@ -3,7 +3,7 @@
 // Computes one range aggregation of LogQL (Grafana Loki's query language), such as rate(...[5m]),
 // from lines in any order.
 //
-// The nodes summarize their lines (range_pushdown.h), the query's handler (loki/metric_query.h)
+// The nodes summarize their lines (range_pushdown.h), the query's handler (metric_query.h)
 // merges these summaries, and metric_evaluation.h combines the results. A point is one of the times
 // at which the query is evaluated; a series is the sequence of values for one set of labels. The
 // range of a point is the time window that ends at it

@@ -28,6 +28,7 @@
 #include "net/logql/logql.h"
 #include "net/logql/metric_evaluation.h"
 #include "net/logql/metric_expr.h"
+#include "net/logql/query_runner.h"
 #include "net/logql/range_aggregation.h"
 #include "net/logql/range_pushdown.h"
 #include "net/logql/stages.h"
@@ -68,12 +69,12 @@ constexpr std::size_t kLabelBytesMax = std::size_t{32} << 20;
 // The lines that a request is about.
 struct Scope {
   logql::LokiQuery query;
-  TimestampRange range;
+  logql::TimestampRange range;
 };
 
 Result<logql::LokiQuery> log_query(LokiReader& reader, const std::string& text) {
   if (text.find_first_not_of(" {}") == std::string::npos) return logql::LokiQuery{};
-  TRY_ASSIGN(query, loki_query(reader.client(), text, reader.memory()));
+  TRY_ASSIGN(query, logql::loki_query(reader.client(), text, reader.memory()));
   if (!query.metric) return query;
   return fail(Errc::kInvalidArgument, "this endpoint takes a stream selector, not a metric query");
 }
@@ -87,9 +88,9 @@ Result<Scope> scope_of(LokiReader& reader, std::chrono::hours lookback = std::ch
 
 // Visits the newest kScannedLinesMax lines.
 Result<void> scan(LokiReader& reader, const Scope& scope,
-                  const std::function<void(const LokiLine&)>& visit) {
+                  const std::function<void(const logql::LokiLine&)>& visit) {
   std::uint64_t lines = 0;
-  const auto take = [&](const LokiLine& line) {
+  const auto take = [&](const logql::LokiLine& line, const ReadRecord& /*record*/) {
     if (++lines <= kScannedLinesMax) {
       visit(line);
     } else {
@@ -147,7 +148,7 @@ class LineStats {
       : reader_(reader),
         scope_(scope),
         labels_(std::move(labels)),
-        steps_{.interval = step, .field = {}, .origin = event_times_of(scope.range).start} {}
+        steps_{.interval = step, .field = {}, .origin = logql::event_times_of(scope.range).start} {}
 
   // Call one of the next three. This one may leave the bytes at 0.
   Result<void> count() {
@@ -167,7 +168,7 @@ class LineStats {
   // Groups by label name instead of by value. If no labels were given, all labels of the lines are
   // used.
   Result<void> measure_names() {
-    return scan(reader_, scope_, [this](const LokiLine& line) {
+    return scan(reader_, scope_, [this](const logql::LokiLine& line) {
       for (const logql::LokiLabel& label : line.row.labels.all()) {
         if (!query::may_continue(labels_.size())) return;
         const bool wanted =
@@ -221,7 +222,7 @@ class LineStats {
   }
 
   Result<void> read() {
-    return scan(reader_, scope_, [this](const LokiLine& line) {
+    return scan(reader_, scope_, [this](const logql::LokiLine& line) {
       std::vector<std::string> values;
       if (!query::may_continue(labels_.size() * sizeof(std::string))) return;
       values.reserve(labels_.size());
@@ -233,7 +234,7 @@ class LineStats {
   Result<void> estimate_bytes() {
     Volume sample;
     TRY(reader_.each_line(scope_.query, {.range = scope_.range, .limit = kSampledLines},
-                          [&sample](const LokiLine& line) {
+                          [&sample](const logql::LokiLine& line, const ReadRecord& /*record*/) {
                             ++sample.lines;
                             sample.bytes += static_cast<double>(line.row.line.size());
                             return true;
@@ -246,7 +247,7 @@ class LineStats {
     return {};
   }
 
-  void add(const LokiLine& line, std::vector<std::string> values) {
+  void add(const logql::LokiLine& line, std::vector<std::string> values) {
     const WallTime time = steps_.interval > Duration::zero()
                               ? query::interval_start(line.time / 1'000'000, steps_)
                               : WallTime();
@@ -320,7 +321,7 @@ Result<bool> add_counted_names(LokiReader& reader, const Scope& scope,
   // The nodes count by the names of fields without reading their values, so the members of objects
   // come from a sample.
   constexpr std::uint64_t kMemberSampleLines = 200;
-  const auto add_labels = [&](const LokiLine& line) {
+  const auto add_labels = [&](const logql::LokiLine& line, const ReadRecord& /*record*/) {
     return std::ranges::all_of(line.row.labels.all(), [&](const logql::LokiLabel& label) {
       return !is_indexed(label) || !logql::may_name_member(label.name) ||
              !names.insert(label.name).second ||
@@ -382,7 +383,7 @@ class LabelSets {
       TRY_ASSIGN(is_complete, group_on_nodes(scope));
       if (is_complete) return {};
     }
-    return scan(reader_, scope, [this](const LokiLine& line) { add_line(line); });
+    return scan(reader_, scope, [this](const logql::LokiLine& line) { add_line(line); });
   }
 
   [[nodiscard]] const std::set<Labels>& all() const { return sets_; }
@@ -408,7 +409,7 @@ class LabelSets {
                             scope.query.text.empty() ? "{}" : scope.query.text)};
     bool is_outdated = false;
     const Result<void> done = reader_.aggregate(
-        scope.query, event_times_of(scope.range),
+        scope.query, logql::event_times_of(scope.range),
         logql::range_request(count, std::nullopt, scope.query.named_streams),
         [&](const Tail::Item& item) -> Result<void> {
           TRY(add_item(scope, item));
@@ -421,7 +422,8 @@ class LabelSets {
 
   Result<void> add_item(const Scope& scope, const Tail::Item& item) {
     if (const auto* const record = std::get_if<ReadRecord>(&item)) {
-      if (const auto line = loki_line(scope.query, *record, reader_.memory())) add_line(*line);
+      if (const auto line = logql::loki_line(scope.query, *record, reader_.memory()))
+        add_line(*line);
     }
     const auto* const counts = std::get_if<Counts>(&item);
     if (counts == nullptr) return {};
@@ -434,7 +436,7 @@ class LabelSets {
     });
   }
 
-  void add_line(const LokiLine& line) {
+  void add_line(const logql::LokiLine& line) {
     Labels labels;
     for (const logql::LokiLabel& label : line.row.labels.all()) {
       if (is_indexed(label)) labels.emplace(label.name, label.value);
@@ -630,7 +632,7 @@ Result<std::string> volume(LokiReader& reader) {
   TRY_ASSIGN(limit, request.number("limit"));
   TRY_ASSIGN(given_step, loki_step(request, scope.range));
   const Duration step = request.path.back() == "volume" ? Duration::zero() : given_step;
-  const LokiRange times = event_times_of(scope.range);
+  const logql::LokiRange times = logql::event_times_of(scope.range);
   if (step > Duration::zero() && (times.end - times.start) / step > kPointsMax) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("more than {} points; use a longer step", kPointsMax));
@@ -659,7 +661,7 @@ Result<std::string> fields(LokiReader& reader) {
   TRY_ASSIGN(lines, reader.lines(scope.query, {.range = scope.range, .limit = line_limit}));
   std::vector<logql::LokiRow> rows;
   rows.reserve(lines.size());
-  for (LokiLine& line : lines) rows.push_back(std::move(line.row));
+  for (logql::LokiLine& line : lines) rows.push_back(std::move(line.row));
   TRY_ASSIGN(found, detected_fields(rows, reader.memory()));
   if (request.path.back() != "values") {
     keep_first(reader, limit, kResults, found);

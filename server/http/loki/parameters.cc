@@ -16,6 +16,8 @@
 #include <system_error>
 #include <vector>
 
+#include "net/logql/metric_query.h"
+#include "net/logql/query_runner.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -31,24 +33,23 @@ namespace lignum::server::http {
 
 namespace {
 
-constexpr TimeNs kNanosPerSecond = 1'000'000'000;
-// Times are clamped to the years 1827 to 2112, so that the difference of two times fits into 64
-// bits.
-constexpr std::int64_t kTimestampSecondsMax = 4'500'000'000;
+constexpr logql::TimeNs kNanosPerSecond = 1'000'000'000;
 
-TimeNs timestamp_of(std::int64_t seconds, TimeNs nanos) {
-  return std::clamp(seconds, -kTimestampSecondsMax, kTimestampSecondsMax) * kNanosPerSecond + nanos;
+logql::TimeNs timestamp_of(std::int64_t seconds, logql::TimeNs nanos) {
+  return std::clamp(seconds, -logql::kTimestampSecondsMax, logql::kTimestampSecondsMax) *
+             kNanosPerSecond +
+         nanos;
 }
 
 // 2026-11-23T10:00:00.123456789+01:00
-std::optional<TimeNs> rfc3339_timestamp(std::string text) {
+std::optional<logql::TimeNs> rfc3339_timestamp(std::string text) {
   constexpr std::size_t kSecondsEnd = 19;
   if (text.size() <= kSecondsEnd || text[10] != 'T') return std::nullopt;
-  TimeNs nanos = 0;
+  logql::TimeNs nanos = 0;
   if (text[kSecondsEnd] == '.') {
     const std::size_t end =
         std::min(text.find_first_not_of("0123456789", kSecondsEnd + 1), text.size());
-    TimeNs unit = kNanosPerSecond;
+    logql::TimeNs unit = kNanosPerSecond;
     for (std::size_t i = kSecondsEnd + 1; i < end; ++i) {
       unit /= 10;
       nanos += (text[i] - '0') * unit;
@@ -62,7 +63,7 @@ std::optional<TimeNs> rfc3339_timestamp(std::string text) {
   return timestamp_of(time->time_since_epoch() / kSecond, nanos);
 }
 
-std::optional<TimeNs> parse_timestamp(const std::string& text) {
+std::optional<logql::TimeNs> parse_timestamp(const std::string& text) {
   constexpr std::size_t kSecondsDigitsMax = 10;
   std::int64_t number = 0;
   const char* const last = text.data() + text.size();
@@ -74,7 +75,7 @@ std::optional<TimeNs> parse_timestamp(const std::string& text) {
   const auto seconds =
       text.contains('.') ? lignum::measure(text, MeasureUnit::kNone) : std::nullopt;
   if (!seconds) return rfc3339_timestamp(text);
-  if (std::abs(*seconds) > static_cast<double>(kTimestampSecondsMax)) return std::nullopt;
+  if (std::abs(*seconds) > static_cast<double>(logql::kTimestampSecondsMax)) return std::nullopt;
   // Loki rounds to milliseconds, too.
   return std::llround(*seconds * 1e3) * 1'000'000;
 }
@@ -113,7 +114,7 @@ Result<void> take_loki_parameters(Request& request, net::MemoryMeter& memory,
   return request.check_parameters(known);
 }
 
-Result<TimeNs> loki_time(const Request& request, std::string_view name) {
+Result<logql::TimeNs> loki_time(const Request& request, std::string_view name) {
   const auto text = request.parameter(name);
   if (!text) return to_micros(read_wall_clock()) * 1000;
   if (const auto time = parse_timestamp(*text)) return *time;
@@ -123,18 +124,19 @@ Result<TimeNs> loki_time(const Request& request, std::string_view name) {
                           name, *text));
 }
 
-Result<TimestampRange> loki_bounds(const Request& request, std::chrono::nanoseconds lookback) {
+Result<logql::TimestampRange> loki_bounds(const Request& request,
+                                          std::chrono::nanoseconds lookback) {
   TRY_ASSIGN(since, loki_duration(request, "since"));
   TRY_ASSIGN(end, loki_time(request, "end"));
   if (!request.parameter("start")) {
-    const TimeNs start =
+    const logql::TimeNs start =
         std::min(end, to_micros(read_wall_clock()) * 1000) - since.value_or(lookback).count();
-    return TimestampRange{.start = std::max(start, timestamp_of(-kTimestampSecondsMax, 0)),
-                          .end = end};
+    return logql::TimestampRange{
+        .start = std::max(start, timestamp_of(-logql::kTimestampSecondsMax, 0)), .end = end};
   }
   TRY_ASSIGN(start, loki_time(request, "start"));
   if (start > end) return fail(Errc::kInvalidArgument, "start is after end");
-  return TimestampRange{.start = start, .end = end};
+  return logql::TimestampRange{.start = start, .end = end};
 }
 
 Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& request,
@@ -143,7 +145,7 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
   if (!text) return std::nullopt;
   auto seconds = lignum::measure(*text, MeasureUnit::kNone);
   if (!seconds) seconds = lignum::duration_literal(*text);
-  if (seconds && *seconds >= 0 && *seconds <= static_cast<double>(kTimestampSecondsMax)) {
+  if (seconds && *seconds >= 0 && *seconds <= static_cast<double>(logql::kTimestampSecondsMax)) {
     return std::chrono::nanoseconds(std::llround(*seconds * 1e9));
   }
   return fail(
@@ -151,13 +153,9 @@ Result<std::optional<std::chrono::nanoseconds>> loki_duration(const Request& req
       fmt::format("{}: '{}' is not a duration; use seconds, or a unit as in 5m", name, *text));
 }
 
-Result<Duration> loki_step(const Request& request, const TimestampRange& range) {
-  constexpr TimeNs kPointsWanted = 250;
+Result<Duration> loki_step(const Request& request, const logql::TimestampRange& range) {
   TRY_ASSIGN(step, loki_duration(request, "step"));
-  if (!step) {
-    const TimeNs seconds = (range.end - range.start) / kNanosPerSecond / kPointsWanted;
-    return std::chrono::seconds(std::max<TimeNs>(seconds, 1));
-  }
+  if (!step) return logql::default_step(Duration((range.end - range.start) / 1000));
   if (*step < std::chrono::milliseconds(1)) {
     return fail(Errc::kInvalidArgument, "step must be at least 1ms");
   }

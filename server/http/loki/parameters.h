@@ -10,6 +10,7 @@
 #include <optional>
 #include <string_view>
 
+#include "net/logql/query_runner.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -17,15 +18,6 @@
 #include "server/http/request.h"
 
 namespace lignum::server::http {
-
-// Nanoseconds since the epoch.
-using TimeNs = std::int64_t;
-
-// The timestamps [start, end).
-struct TimestampRange {
-  TimeNs start = 0;
-  TimeNs end = 0;
-};
 
 // Prepares a request for the functions below and for Request::parameter: adds the parameters of a
 // form in the body, and drops empty ones. Of a repeated parameter the first value counts. Refuses
@@ -35,11 +27,11 @@ struct TimestampRange {
 
 // Reads the parameter `name` as a time: nanoseconds since the epoch, seconds (up to ten digits, or
 // with a fraction) or RFC 3339. The default is the current time.
-[[nodiscard]] Result<TimeNs> loki_time(const Request& request, std::string_view name);
+[[nodiscard]] Result<logql::TimeNs> loki_time(const Request& request, std::string_view name);
 
 // Reads the time range from the parameters `start`, `end` and `since`. `lookback` is the default of
 // `since`, which is the length of the range if `start` is missing.
-[[nodiscard]] Result<TimestampRange> loki_bounds(
+[[nodiscard]] Result<logql::TimestampRange> loki_bounds(
     const Request& request, std::chrono::nanoseconds lookback = std::chrono::hours(1));
 
 // A duration such as 1m30s, or a number of seconds. Not negative.
@@ -47,7 +39,8 @@ struct TimestampRange {
                                                                             std::string_view name);
 
 // The parameter step, at least a millisecond. The default gives about 250 points.
-[[nodiscard]] Result<Duration> loki_step(const Request& request, const TimestampRange& range);
+[[nodiscard]] Result<Duration> loki_step(const Request& request,
+                                         const logql::TimestampRange& range);
 
 // Returns the parameter as a positive integer, if it is present.
 [[nodiscard]] Result<std::optional<std::uint64_t>> loki_count(const Request& request,

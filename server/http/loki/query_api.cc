@@ -6,12 +6,12 @@
 #include <string>
 
 #include "net/logql/metric_expr.h"  // IWYU pragma: keep
+#include "net/logql/query_runner.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/loki/loki_reader.h"
-#include "server/http/loki/metric_query.h"
 #include "server/http/loki/parameters.h"
 #include "server/http/loki/replies.h"
 #include "server/http/request.h"
@@ -31,14 +31,14 @@ Result<std::string> instant_query(const HandlerContext& backend, LokiReader& rea
   TRY_ASSIGN(time, loki_time(request, "time"));
   TRY(loki_count(request, "limit"));
   TRY(loki_is_backward(request));
-  TRY_ASSIGN(query,
-             loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
+  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
+                                      backend.memory));
   if (!query.metric) {
     return fail(Errc::kInvalidArgument,
                 "an instant query must be a metric query; use /loki/api/v1/query_range for lines");
   }
-  const LokiRange point{.start = wall_time(time / 1000), .end = wall_time(time / 1000)};
-  TRY_ASSIGN(series, loki_metric(reader, query, point, kSecond));
+  const logql::LokiRange point{.start = wall_time(time / 1000), .end = wall_time(time / 1000)};
+  TRY_ASSIGN(series, reader.series(query, point, kSecond));
   if (query.metric->scalar()) return loki_scalar(series.front().points.front());
   return loki_vector(series);
 }
@@ -54,12 +54,12 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   TRY_ASSIGN(interval, loki_duration(request, "interval"));
   TRY_ASSIGN(backward, loki_is_backward(request));
   TRY(loki_count(request, "limit"));
-  TRY_ASSIGN(query,
-             loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
+  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
+                                      backend.memory));
   if (query.metric) {
-    const LokiRange points{.start = wall_time(range.start / 1000),
-                           .end = wall_time(range.end / 1000)};
-    TRY_ASSIGN(series, loki_metric(reader, query, points, step));
+    const logql::LokiRange points{.start = wall_time(range.start / 1000),
+                                  .end = wall_time(range.end / 1000)};
+    TRY_ASSIGN(series, reader.series(query, points, step));
     return loki_matrix(series);
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));

@@ -21,6 +21,7 @@
 #include "net/logql/labels.h"
 #include "net/logql/metric_evaluation.h"
 #include "net/logql/parser_stages.h"
+#include "net/logql/query_runner.h"
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -69,7 +70,7 @@ std::size_t reply_memory(std::string_view text) {
   return kMapNodeBytes + text.size() + 2 * escaped_size(text);
 }
 
-std::size_t reply_memory(const LokiLine& line) {
+std::size_t reply_memory(const logql::LokiLine& line) {
   std::size_t bytes = 2 * sizeof line + reply_memory(line.row.line);
   for (const logql::LokiLabel& label : line.row.labels.all()) {
     bytes += reply_memory(label.name) + reply_memory(label.value);
@@ -158,13 +159,13 @@ class JsonWriter {
 };
 
 // Adds the labels that have this origin.
-void add_labels(const LokiLine& line, logql::LokiLabel::Origin origin, JsonWriter& out) {
+void add_labels(const logql::LokiLine& line, logql::LokiLabel::Origin origin, JsonWriter& out) {
   for (const logql::LokiLabel& label : line.row.labels.all()) {
     if (label.origin == origin) out.add(label.name, label.value);
   }
 }
 
-std::string stream_labels(const LokiLine& line, LabelStyle style) {
+std::string stream_labels(const logql::LokiLine& line, LabelStyle style) {
   std::string out;
   {
     JsonWriter labels(out, '{');
@@ -177,7 +178,7 @@ std::string stream_labels(const LokiLine& line, LabelStyle style) {
   return out;
 }
 
-void add_value(const LokiLine& line, LabelStyle style, std::string& values) {
+void add_value(const logql::LokiLine& line, LabelStyle style, std::string& values) {
   fmt::format_to(std::back_inserter(values), "[\"{}\",", line.time);
   append_json(line.row.line, values);
   if (style == LabelStyle::kCategorized) {
@@ -227,10 +228,10 @@ void add_texts(std::span<const std::string> texts, std::string& out) {
 }
 
 // A JSON list of the streams, each with its lines.
-std::string streams_of(std::span<const LokiLine> lines, LabelStyle style) {
+std::string streams_of(std::span<const logql::LokiLine> lines, LabelStyle style) {
   // By the labels, as JSON.
-  std::map<std::string, std::vector<const LokiLine*>> streams;
-  for (const LokiLine& line : lines) streams[stream_labels(line, style)].push_back(&line);
+  std::map<std::string, std::vector<const logql::LokiLine*>> streams;
+  for (const logql::LokiLine& line : lines) streams[stream_labels(line, style)].push_back(&line);
   std::string result;
   {
     JsonWriter list(result, '[');
@@ -238,7 +239,7 @@ std::string streams_of(std::span<const LokiLine> lines, LabelStyle style) {
       JsonWriter stream(list.next(), '{');
       stream.next("stream") += labels;
       JsonWriter values(stream.next("values"), '[');
-      for (const LokiLine* const line : members) add_value(*line, style, values.next());
+      for (const logql::LokiLine* const line : members) add_value(*line, style, values.next());
     }
   }
   return result;
@@ -258,12 +259,12 @@ std::string query_reply(std::string_view result_type, std::string_view flags, st
 
 }  // namespace
 
-std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style) {
+std::string loki_lines(std::span<const logql::LokiLine> lines, LabelStyle style) {
   // Grafana parses the result as it arrives, so the flags must precede it.
   return query_reply("streams", style_flags(style), streams_of(lines, style));
 }
 
-std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style) {
+std::string loki_live_lines(std::span<const logql::LokiLine> lines, LabelStyle style) {
   return fmt::format(R"({{{}"streams":)", style_flags(style)) + streams_of(lines, style) + '}';
 }
 

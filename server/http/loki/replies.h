@@ -19,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "net/logql/metric_evaluation.h"
+#include "net/logql/query_runner.h"
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -42,13 +43,6 @@ struct DetectedField {
 [[nodiscard]] Result<std::vector<DetectedField>> detected_fields(
     std::span<const logql::LokiRow> rows, net::MemoryMeter& memory);
 
-// One line of a query result, with its labels.
-struct LokiLine {
-  // In nanoseconds since 1970.
-  std::int64_t time = 0;
-  logql::LokiRow row;
-};
-
 // Where a reply puts the metadata of a line. With kMerged, one Lignum stream can appear as several
 // Loki streams. Grafana requests kCategorized with the header X-Loki-Response-Encoding-Flags:
 // categorize-labels.
@@ -58,9 +52,9 @@ enum class LabelStyle : std::uint8_t {
 };
 
 // The reply to `query` and `query_range` for lines. Lines of one Loki stream keep their order.
-[[nodiscard]] std::string loki_lines(std::span<const LokiLine> lines, LabelStyle style);
+[[nodiscard]] std::string loki_lines(std::span<const logql::LokiLine> lines, LabelStyle style);
 // A message of `tail`, which has the new lines in the same form.
-[[nodiscard]] std::string loki_live_lines(std::span<const LokiLine> lines, LabelStyle style);
+[[nodiscard]] std::string loki_live_lines(std::span<const logql::LokiLine> lines, LabelStyle style);
 // A message of `tail` about a gap: records that were trimmed or lost and cannot be sent. Their
 // timestamps are unknown, so the message carries `now`, in nanoseconds since 1970.
 [[nodiscard]] std::string loki_live_gap(const Gap& gap, std::int64_t now);
@@ -69,7 +63,7 @@ enum class LabelStyle : std::uint8_t {
 // object itself, plus twice the size of its JSON text, because the reply buffer grows by doubling.
 // Callers charge the estimate to the request's memory. `text` is a name, a value or a line's text.
 [[nodiscard]] std::size_t reply_memory(std::string_view text);
-[[nodiscard]] std::size_t reply_memory(const LokiLine& line);
+[[nodiscard]] std::size_t reply_memory(const logql::LokiLine& line);
 [[nodiscard]] std::size_t reply_memory(const logql::LokiSeries& series);
 
 // The reply to a metric `query_range` and to `index/volume_range`.

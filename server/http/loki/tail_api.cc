@@ -21,6 +21,7 @@
 #include "net/client/tail/tail_cursor.h"
 #include "net/client/tail/tail_query.h"
 #include "net/logql/logql.h"
+#include "net/logql/query_runner.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -65,8 +66,9 @@ Result<std::unique_ptr<PatternTail>> open_live_tail(Client& client, const logql:
 }
 
 // Returns the newest lines before the start of `live`, the oldest first. So no line is sent twice.
-Result<std::vector<LokiLine>> earlier_lines(LokiReader& reader, const logql::LokiQuery& query,
-                                            const Tail& live, LokiReader::Selection selection) {
+Result<std::vector<logql::LokiLine>> earlier_lines(LokiReader& reader,
+                                                   const logql::LokiQuery& query, const Tail& live,
+                                                   LokiReader::Selection selection) {
   const std::string cursor = live.cursor();
   if (cursor.empty()) return {};
   TRY_ASSIGN(starts, net::parse_cursor(cursor));
@@ -129,18 +131,19 @@ class LiveSender {
       send_gap(*gap);
     }
     const auto* const record = std::get_if<ReadRecord>(&item);
-    auto line = record == nullptr ? std::nullopt : loki_line(query, *record, charge_.meter());
+    auto line =
+        record == nullptr ? std::nullopt : logql::loki_line(query, *record, charge_.meter());
     if (!line) return charge_.meter().check();
     TRY(charge_.add(reply_memory(*line)));
-    const TimeNs due = std::min(line->time, to_micros(read_wall_clock()) * 1000) + delay_;
+    const logql::TimeNs due = std::min(line->time, to_micros(read_wall_clock()) * 1000) + delay_;
     held_.emplace(due, *std::move(line));
     return {};
   }
 
   // Sends the lines that are due, and as many others as it takes to hold at most `bytes_max`.
   void send_due(std::size_t bytes_max) {
-    const TimeNs now = to_micros(read_wall_clock()) * 1000;
-    std::vector<LokiLine> lines;
+    const logql::TimeNs now = to_micros(read_wall_clock()) * 1000;
+    std::vector<logql::LokiLine> lines;
     std::size_t bytes = charge_.bytes();
     while (!held_.empty() && (held_.begin()->first <= now || bytes > bytes_max)) {
       lines.push_back(std::move(held_.extract(held_.begin()).mapped()));
@@ -152,9 +155,9 @@ class LiveSender {
 
   WebSocket& socket_;
   const LabelStyle style_;
-  const TimeNs delay_;
+  const logql::TimeNs delay_;
   // By the time at which they are due.
-  std::multimap<TimeNs, LokiLine> held_;
+  std::multimap<logql::TimeNs, logql::LokiLine> held_;
   net::MemoryCharge charge_;
   const std::size_t held_bytes_max_;
 };
@@ -163,7 +166,7 @@ class LiveSender {
 
 HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchange) {
   // Lines that exist already may have a timestamp in the future.
-  constexpr TimeNs kLastTimestamp = TimeNs{1} << 62U;
+  constexpr logql::TimeNs kLastTimestamp = logql::TimeNs{1} << 62U;
   Request& request = exchange.request();
   TRY(take_loki_parameters(request, backend.memory,
                            {"query", "start", "since", "limit", "delay_for"}));
@@ -174,8 +177,8 @@ HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchang
   }
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));
   TRY_ASSIGN(delay, delay_of(request));
-  TRY_ASSIGN(query,
-             loki_query(backend.client, request.parameter("query").value_or(""), backend.memory));
+  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
+                                      backend.memory));
   if (query.metric)
     return fail(Errc::kInvalidArgument, "tail requires a log query, not a metric query");
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));
@@ -188,7 +191,7 @@ HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchang
   LiveSender sender(*socket, style, delay, backend.memory);
   for (const Gap& gap : reader.gaps()) sender.send_gap(gap);
   std::size_t earlier_bytes = 0;
-  for (const LokiLine& line : earlier) earlier_bytes += reply_memory(line);
+  for (const logql::LokiLine& line : earlier) earlier_bytes += reply_memory(line);
   if (!earlier.empty()) {
     socket->send(
         loki_with_warnings(loki_live_lines(std::exchange(earlier, {}), style), reader.warnings()));

@@ -278,7 +278,7 @@ TEST_F(LogqlMetric, QueryOverLimitIsRejectedNotTruncated) {
 
   // Series, points and the samples of a quantile are all charged as memory.
   const auto limited_reply = [this](std::string_view logql) {
-    http::LimitedMemory memory(std::size_t{1} << 20);
+    server::http::LimitedMemory memory(std::size_t{1} << 20);
     limits_ = {.memory = &memory.meter};
     return answer(logql);
   };
@@ -311,7 +311,7 @@ TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
            {kInfinity, "+Inf"},
            {-kInfinity, "-Inf"},
            {std::numeric_limits<double>::quiet_NaN(), "NaN"}}) {
-    EXPECT_THAT(http::loki_scalar({.time = 1500, .value = value}),
+    EXPECT_THAT(server::http::loki_scalar({.time = 1500, .value = value}),
                 HasSubstr(R"("resultType":"scalar","result":[1.5,")" + text + "\"]"));
   }
 }

@@ -16,6 +16,7 @@
 #include "net/client/client.h"
 #include "net/logql/labels.h"
 #include "net/logql/metric_evaluation.h"
+#include "net/logql/query_runner.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
@@ -36,8 +37,9 @@ const std::array<FieldView, 4> kFields = {{{.name = "k8s.pod", .value = "web-1"}
                                            {.name = "k8s_pod", .value = "\xFF\"\n"},
                                            {.name = "9", .value = "x"}}};
 
-LokiLine line(std::string_view stream, std::int64_t time, std::string_view text,
-              std::optional<Level> level = std::nullopt, std::span<const FieldView> fields = {}) {
+logql::LokiLine line(std::string_view stream, std::int64_t time, std::string_view text,
+                     std::optional<Level> level = std::nullopt,
+                     std::span<const FieldView> fields = {}) {
   const ReadRecord record{.stream = stream,
                           .stream_id = StreamId(1),
                           .shard = ShardNumber(0),
@@ -49,7 +51,7 @@ LokiLine line(std::string_view stream, std::int64_t time, std::string_view text,
   return {.time = time, .row = {.line = std::string(text), .labels = logql::LokiLabels(record)}};
 }
 
-const std::array<LokiLine, 3> kLines = {
+const std::array<logql::LokiLine, 3> kLines = {
     {line("app", 1797825600123000000, "b", Level::kWarn, kFields), line("api", 2, "c"),
      line("app", 1, "a", Level::kWarn)}};
 
@@ -80,7 +82,7 @@ TEST(LokiReplies, EncodesMergedLines) {
 }
 
 TEST(LokiReplies, EncodesParsedLabels) {
-  std::vector<LokiLine> lines = {line("app", 1, "a")};
+  std::vector<logql::LokiLine> lines = {line("app", 1, "a")};
   lines[0].row.labels.set("status", "500");
   expect_json(loki_live_lines(lines, LabelStyle::kMerged),
               R"({"streams":[{"stream":{"stream":"app","detected_level":"unknown","status":"500"},
