@@ -62,7 +62,8 @@ lignum_library(lignum_cli FRONT_END
     output/terminal.cc
   PUBLIC lignum_audit_chain lignum_client lignum_cluster_view lignum_formats lignum_ingest lignum_query lignum_tail
     lignum_text Boost::json fmt::fmt
-  PRIVATE lignum_backup_runner lignum_bench lignum_object lignum_probes lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
+  PRIVATE lignum_backup_runner lignum_bench lignum_logql_runner
+    lignum_object lignum_probes lignum_verify lignum_tls lignum_words CLI11::CLI11 PkgConfig::RE2 PkgConfig::SYSTEMD PkgConfig::XXHASH
     PkgConfig::CURL PkgConfig::YAML tomlplusplus::tomlplusplus ZLIB::ZLIB)
 target_compile_definitions(lignum_cli PRIVATE LIGNUM_VERSION="${LIGNUM_VERSION}")
 

@@ -12,6 +12,7 @@
 #include <variant>
 #include <vector>
 
+#include "cli/commands/ambiguous_filters.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/commands/read.h"
@@ -78,8 +79,7 @@ void explain_counts(Session& session, const TailOptions& where, const query::Que
 }
 
 Outcome run_count(Session& session, const CountOptions& options) {
-  for (const auto& filter : options.records.ambiguous_filters)
-    session.terminal.status(filter.message);
+  TRY(check_ambiguous_filters(session, options.records));
   const ReadOptions& records = options.records;
   TRY_ASSIGN(wanted, records.filter());
   CountTable table(options.by,

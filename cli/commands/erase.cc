@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "cli/commands/ambiguous_filters.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/commands/erase_alerts.h"
@@ -345,8 +346,7 @@ Outcome erase_matches(Session& session, const EraseOptions& options) {
 }
 
 Outcome run_erase(Session& session, const EraseOptions& options) {
-  for (const auto& filter : options.records.ambiguous_filters)
-    session.terminal.status(filter.message);
+  TRY(check_ambiguous_filters(session, options.records));
   // The lines are not searched one by one, because "-----END KEY-----" would match other records.
   if (options.text && options.text->contains('\n')) {
     session.terminal.notice(

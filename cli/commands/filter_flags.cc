@@ -34,8 +34,8 @@ bool has_space(std::string_view text) {
 
 struct FilterArgument {
   std::string query;
-  // Set if `query` compares a field with this literal value, although the argument is also a valid
-  // query with another meaning.
+  // Set if `query` compares a field with this literal value, although the argument has another
+  // meaning as a query, or may be a query with a mistake.
   std::optional<std::string> ambiguous_value = std::nullopt;
   bool excludes = false;
 };
@@ -63,11 +63,15 @@ FilterArgument read_filter_argument(const std::string& argument) {
     return {.query = argument};
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));
-  if (!query::Query::parse(argument)) return {.query = literal};
+  const FilterArgument ambiguous{
+      .query = literal, .ambiguous_value = std::string(value), .excludes = found.starts_with('!')};
+  if (!query::Query::parse(argument)) {
+    return has_space(value) && !ambiguous.excludes ? ambiguous : FilterArgument{.query = literal};
+  }
   // A size may contain a space, as in size>1 MiB. If the value is no valid bound, other terms
   // follow the comparison, as in status>=500 host=web1.
   if (found.find_first_of("<>") == 0 && !value.empty()) {
-    return {.query = query::Query::parse(literal) ? literal : argument};
+    return query::Query::parse(literal) ? ambiguous : FilterArgument{.query = argument};
   }
   // Text pasted from a logfmt line is also interpreted as a query: path="/a b", or status=503
   // ms=12. Adjacent conditions on the same field are ORed.
@@ -77,9 +81,9 @@ FilterArgument read_filter_argument(const std::string& argument) {
   }
   const bool has_more_pairs = found == "=" && has_space(value) && value.contains('=');
   if (has_more_pairs) return {.query = fmt::format("({} OR ({}))", literal, argument)};
-  if (!has_space(value) && value.find_first_of("\"'`") != 0) return {.query = literal};
-  return {
-      .query = literal, .ambiguous_value = std::string(value), .excludes = found.starts_with('!')};
+  if (value.empty() && ambiguous.excludes) return {.query = literal};
+  const bool is_word = !value.empty() && !has_space(value) && value.find_first_of("\"'`") != 0;
+  return is_word ? FilterArgument{.query = literal} : ambiguous;
 }
 
 // Validates a query generated from `written`. The error omits the position, which refers to text
@@ -132,7 +136,10 @@ std::vector<AmbiguousFilter> ambiguous_filters(const FilterFlags& arguments) {
   for (const std::string& argument : arguments.matches) {
     const FilterArgument read = read_filter_argument(argument);
     if (!read.ambiguous_value) continue;
-    found.push_back({.message = fmt::format(
+    found.push_back({.argument = argument,
+                     .condition = read.query,
+                     .is_query = query::Query::parse(argument).has_value(),
+                     .message = fmt::format(
                          "'{}' is one condition with the value '{}'; use --query if it is a query",
                          argument, *read.ambiguous_value),
                      .excludes = read.excludes});

@@ -39,7 +39,13 @@ struct FilterFlags {
 [[nodiscard]] Result<std::string> query_of(const FilterFlags& arguments);
 
 // An argument such as 'host=web1 timeout', which query_of() reads differently than --query would.
+// See ambiguous_filters.h.
 struct AmbiguousFilter {
+  std::string argument;
+  // The query that query_of() makes of it: host="web1 timeout".
+  std::string condition;
+  // False if --query would reject the argument.
+  bool is_query = true;
   // Tells the user how it was read.
   std::string message;
   // True for != and !~, which select nearly every record if the user meant a query.

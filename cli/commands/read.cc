@@ -20,11 +20,13 @@
 #include <variant>
 #include <vector>
 
+#include "cli/commands/ambiguous_filters.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/commands/cursor_store.h"
 #include "cli/commands/documents.h"
 #include "cli/commands/filter_flags.h"
+#include "cli/commands/read_logql.h"
 #include "cli/commands/read_pipeline.h"
 #include "cli/commands/search_progress.h"
 #include "cli/config/flag_value.h"
@@ -36,11 +38,13 @@
 #include "net/client/tail/read_plan.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_cursor.h"
+#include "net/logql/logql.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/condition.h"
 #include "storage/query/matching.h"
+#include "storage/query/pipeline/pipeline.h"
 #include "storage/query/query.h"
 #include "storage/text/units.h"
 
@@ -79,6 +83,11 @@ Stages after a '|' process the matching records (docs/pipelines.md):
   sort -a, b   limit 20        sort returns 1,000 rows unless a limit follows
   patterns                     group similar messages; -o verbose shows a query for each
 
+A LogQL query (docs/logql.md) selects its own streams, so it is the only argument:
+  logctl read -S 1h '{app="shop"} |= "timeout" | json | status >= 500'
+  logctl read 'sum by (app) (count_over_time({level="error"}[1h]))'     # one value for each series
+  logctl read -S 6h --step 10m 'sum(rate({app="shop"}[10m]))'           # a point every 10 minutes
+
 --from and --to take times, or offsets with STREAM/SHARD. --from is inclusive and --to is
 exclusive. --since and --until always take times.
 A long search shows its progress on a terminal. Ctrl-C stops it, also on the nodes.
@@ -98,7 +107,8 @@ Examples:
 
 Filters: FIELD=value, !=, >=, <=, > and <; or a query, as an argument or with --query: words,
 "phrases", -word, AND, OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599
-(docs/query.md).
+(docs/query.md). All that follows a leading FIELD= is the value, so write a query that begins with
+one in parentheses: '(status=502 checkout)'.
 Pipes: extract, regexp, json, logfmt, where and fields; see 'logctl read --help'.
 A word matches in the message or in any field; msg:word matches only in the message.
 In a JSON line, msg is the message member, and _line the whole line.
@@ -121,6 +131,14 @@ Result<void> split_positionals(const std::vector<std::string>& arguments, ReadOp
                                FilterFlags& filters) {
   for (const std::string& argument : arguments) {
     (is_filter(argument) ? filters.matches : options.streams).push_back(argument);
+  }
+  for (const std::string& filter : filters.matches) {
+    if (!looks_like_logql(filter) || !logql::read_logql(filter)) continue;
+    // A text that is valid in both languages is a native query if it has a stream.
+    if (!options.streams.empty() && query::Pipeline::parse(filter)) continue;
+    return fail(
+        Errc::kInvalidArgument,
+        "a LogQL query selects its own streams; run it as the only argument of 'logctl read'");
   }
   if (options.streams.empty())
     return fail(Errc::kInvalidArgument,
@@ -798,13 +816,18 @@ class Reader {
 
 }  // namespace
 
+PrintOptions adapt_to_terminal(Session& session, PrintOptions print) {
+  print.color = session.terminal.color();
+  print.zone = session.global.zone;
+  if (session.terminal.data_is_tty()) print.escaping = Escaping::kVisible;
+  if (print.format == OutputFormat::kRaw) session.terminal.set_raw();
+  return print;
+}
+
 Outcome run_read(Session& session, const ReadOptions& options) {
-  for (const auto& filter : options.ambiguous_filters) session.terminal.status(filter.message);
+  TRY(check_ambiguous_filters(session, options));
   ReadOptions adapted = options;
-  adapted.print.color = session.terminal.color();
-  adapted.print.zone = session.global.zone;
-  if (session.terminal.data_is_tty()) adapted.print.escaping = Escaping::kVisible;
-  if (options.print.format == OutputFormat::kRaw) session.terminal.set_raw();
+  adapted.print = adapt_to_terminal(session, options.print);
   TRY_ASSIGN(wanted, query::Query::parse(options.query));
   std::vector<query::Condition> highlights = wanted.highlights();
   if (options.highlight) {
@@ -846,12 +869,19 @@ class ReadCommand final : public Command {
  public:
   void declare(CLI::App& app) override {
     read_.declare(app);
+    app.get_subcommand("read")->add_option("--step", step_,
+                                           "The time between the points of a LogQL metric query");
     tail_.is_tail = true;
     tail_.declare(app);
   }
 
   Result<Action> prepare(const CLI::App& parsed, WallTime now) const override {
     const ReadArguments& arguments = parsed.get_name() == "tail" ? tail_ : read_;
+    if (!arguments.is_tail && !arguments.search && arguments.positionals.size() == 1 &&
+        looks_like_logql(arguments.positionals.front())) {
+      return prepare_logql(parsed, arguments, step_, now);
+    }
+    if (step_) return fail(Errc::kInvalidArgument, "--step applies only to a LogQL metric query");
     if (arguments.search)
       return with_client(run_saved_search, SavedRead{.arguments = arguments, .now = now});
     TRY_ASSIGN(options, resolve(arguments, now));
@@ -861,6 +891,7 @@ class ReadCommand final : public Command {
  private:
   ReadArguments read_;
   ReadArguments tail_;
+  std::optional<std::string> step_;
 };
 
 }  // namespace

@@ -40,7 +40,7 @@ struct ReadOptions : ReadPlan {
   // Print the cursor at the end.
   bool show_cursor = false;
   bool show_stats = false;
-  // The command must report these.
+  // The command must call check_ambiguous_filters().
   std::vector<AmbiguousFilter> ambiguous_filters;
 
   // True if the position is stored or printed.
@@ -96,6 +96,9 @@ struct ReadArguments {
 // Like find_streams(), but accepts STREAM/SHARD. A pattern that matches nothing is probably a typo,
 // so it is kNotFound even beside other names, unless the read follows.
 [[nodiscard]] Result<ReadSource> select_streams(Client& client, const ReadPlan& plan);
+
+// Returns `print` with the colors, the time zone and the escaping that suit the session's terminal.
+[[nodiscard]] PrintOptions adapt_to_terminal(Session& session, PrintOptions print);
 
 [[nodiscard]] Outcome run_read(Session& session, const ReadOptions& options);
 

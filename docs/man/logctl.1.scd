@@ -247,6 +247,10 @@ OR, ( ), field:word, field:~"pattern", level:>=warn, status:500..599. Words matc
 fields; *msg:word* matches only the message. Multiple values for one field are combined with OR.
 *user.id=7* matches a JSON member. In a JSON line, *msg* is the message member and *\_line* the line.
 
+In an argument that begins with _FIELD=_, all that follows is the value, so that a script can pass
+"user=$NAME". Write a query that begins so in parentheses: '(status=502 checkout)'. If no record has
+the value, and the query would give another result, the command fails with exit status 2.
+
 *-f*, *--follow*
 	*tail*: continue with new records as they arrive.
 *-n*, *--lines* _N_
@@ -312,6 +316,23 @@ fields; *msg:word* matches only the message. Multiple values for one field are c
 *--partial*
 	Leave out unavailable shards instead of failing. If there are any, name them on standard error
 	and exit with 9. Also for *count*. Cannot be combined with *-f*, a cursor or *--group*.
+
+# LOGQL
+
+*read* runs a LogQL query if that is its only argument. The query selects its own streams, among those
+that you may read. After a stream name, every query is a native one.
+
+A log query, such as '{app="shop"} |= "timeout" | json', prints its lines in the order of their event
+times, with their labels as fields. It accepts *-n*, *-r*, *--fields* and *--format*.
+
+A metric query, such as 'sum(rate({app="shop"}[5m]))', prints a table of labels and values. Without
+*--since*, it is evaluated once, now or at *--until*.
+
+*--step* _DURATION_
+	With *--since*: the time between the points of a metric query. The default gives about 250 points.
+
+Both kinds accept times for *--since*, *--until*, *--from* and *--to*, and also *-o*, *--partial* and
+*--skip-gaps*. Any other option of *read* is rejected.
 
 # PIPELINES
 

@@ -37,6 +37,7 @@ lignum_test(cli_command_tests
     commands/context_test.cc
     commands/erase_test.cc
     commands/nodes_test.cc
+    commands/read_logql_test.cc
     commands/read_test.cc
     commands/search_test.cc
     commands/shards_test.cc

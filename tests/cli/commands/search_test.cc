@@ -117,11 +117,27 @@ TEST_F(SearchTest, LiteralValueThatLooksLikeAQueryIsKeptAndReported) {
   add("King", {{.name = "user", .value = "Ada"}});
   EXPECT_EQ(print({"read", "app", "user=Ada King"}), "a\n");
   for (const std::string command : {"read", "count"}) {
-    for (const std::string filter : {"user=Ada King", "user!=Ada King", "user=~\"^Ada\""}) {
+    for (const std::string filter : {"user=Ada King", "user!=Ada King"}) {
       EXPECT_THAT(hint({command, "app", filter}), HasSubstr("is one condition")) << filter;
     }
     EXPECT_EQ(hint({command, "app", "user=\"Ada King\""}), "");
   }
+}
+
+TEST_F(SearchTest, LiteralValueThatNoRecordHasIsRefusedIfTheQueryWouldDiffer) {
+  add("checkout status=502 ms=9");
+  for (const std::string filter :
+       {"status=502 checkout", "status=502 ms>5", "status=502 ", "status='502'",
+        "status=", "status=~\"^5\"", "status!=200 checkout"}) {
+    for (const std::string command : {"read", "tail", "count"}) {
+      EXPECT_THAT(print({command, "app", filter}), HasSubstr("write '(" + filter + ")' if"));
+    }
+    EXPECT_EQ(print({"count", "app", "(" + filter + ")"}), "1\n") << filter;
+  }
+  EXPECT_THAT(print({"tail", "-f", "app", "status=502 cart"}), HasSubstr("no record has"));
+  // A script that asks for an unknown name gets its answer.
+  EXPECT_EQ(print({"count", "app", "user=Ada King"}), "0\n");
+  EXPECT_THAT(hint({"count", "app", "status=502 level:wran"}), HasSubstr("is one condition"));
 }
 
 // The exit code remains 0, because an empty result is not an error.

@@ -96,3 +96,13 @@ def test_context_of_the_same_source_omits_other_pods(node):
     assert node.logctl("read", "pods", "msg:failed", "-C", "2", "--same-source", "-o",
                        "cat").split() == ["charging", "failed", "retrying"]
     assert node.run_logctl("read", "pods", "--same-source").returncode == 2
+
+
+def test_argument_with_a_space_never_silently_differs_from_the_query(node):
+    store(node, "spaces", {"msg": "checkout status=502"}, {"msg": 'user="Ada King"'})
+    for words in ["count"], ["read"], ["tail", "-f"], ["erase", "--yes"]:
+        assert "write '(status=502 checkout)'" in \
+            node.logctl_error(*words, "spaces", "status=502 checkout", code=2)
+    assert node.logctl("count", "spaces", "(status=502 checkout)") == "1\n"
+    node.logctl("erase", "spaces", "user=Ada King", "--yes")
+    assert node.logctl("read", "spaces", "-o", "cat") == "checkout status=502\n"
