@@ -168,7 +168,7 @@ std::string level_label_condition(const std::string& value) {
   return label_condition("level", value == logql::kUnknownLevel ? "" : value);
 }
 
-// The console does not run LogQL, so this has only the conditions that the native language can
+// The search is a native query, so it has only the conditions that the native language can
 // express without losing a record.
 SeriesSearch logql_search(const RulePlan& plan, const Labels& labels) {
   const logql::LokiQuery& lines = plan.selectors().front().aggregation->source.lines;

@@ -27,7 +27,7 @@ foreach(test mixed_requests push)
   lignum_python_test(http_${test}_several_threads FILE ${test}_test.py LABELS http
     ENVIRONMENT LOGD_REACTOR_THREADS=7)
 endforeach()
-foreach(test console console_features many_streams page)
+foreach(test console console_features console_logql many_streams page)
   lignum_python_test(http_${test} FILE ${test}_test.py LABELS http TIMEOUT 400)
 endforeach()
 foreach(test order limits_of_counts limits_of_memory)

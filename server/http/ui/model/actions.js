@@ -28,6 +28,7 @@ function showNewState() {
 export function go(change) {
   const {rest} = splitPipeline(state.query);
   if (change.streams) state.alert = null;
+  if ('query' in change) state.isLogql = false;
   Object.assign(state, change);
   if (change.at || splitPipeline(state.query).rest !== rest) state.tab = '';
   state.partial = isPartial();

@@ -124,6 +124,8 @@ export async function readCounts() {
   });
   setChartRange();
   changed('counts');
+  // A LogQL query needs only the range and the step.
+  if (state.isLogql) return void (chart.isBusy = false);
   const parameters = {
     query: recordQuery(),
     step: chart.step / second + 's',

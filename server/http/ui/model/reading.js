@@ -76,7 +76,12 @@ export function show() {
   invalidateCounts();
   invalidateValues();
   invalidateResults();
-  if (state.at) {
+  if (state.isLogql) {
+    Object.assign(reach, {top: 'end', bottom: 'end'});
+    state.at = null;
+    clearRows();
+    readCounts();
+  } else if (state.at) {
     showAround();
   } else if (state.since) {
     readCounts();
@@ -370,7 +375,7 @@ export function followIfVisible() {
 // Asks the server why the query has no results, for example because of an unknown field.
 export async function askForHint() {
   const {signal} = current;
-  if (hintedFor === signal) return;
+  if (hintedFor === signal || state.isLogql) return;
   hintedFor = signal;
   try {
     const response = await get(pathOf(state.streams, 'hint', {query: recordQuery()}), signal);

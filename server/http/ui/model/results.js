@@ -4,6 +4,7 @@ import {errorMessageOf, HttpError, isZoneError} from '../lib/api.js';
 import {exactDuration, plural, second} from '../lib/format.js';
 import {isoTime, kSteps, now, zoneName} from '../lib/time.js';
 import {chart} from './counts.js';
+import {readLogql} from './logql.js';
 import {stagesOf} from './query.js';
 import {asRecord, gapText, getSearch, noteMissingShards, parse} from './records.js';
 import {kCharactersMax, rejectQuery} from './rows.js';
@@ -54,6 +55,7 @@ export const trendStep = ({from, to}) =>
   kSteps.find(step => (to - from) / step <= 30) || kSteps.at(-1);
 
 async function readTable(tab, signal) {
+  if (state.isLogql) return readLogql(state.query, chart, signal);
   const query =
     tab === 'patterns'
       ? `${recordQuery()} | patterns by ${exactDuration(trendStep(chart))}`

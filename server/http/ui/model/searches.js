@@ -1,6 +1,6 @@
 // Saved and recent searches.
 
-import {call, errorMessageOf, events, getDocuments, pathTo} from '../lib/api.js';
+import {call, errorMessageOf, events, getDocuments, HttpError, pathTo} from '../lib/api.js';
 import {exactDuration, listOf} from '../lib/format.js';
 import {me} from '../lib/session.js';
 import {loadList, localSetting, tabSetting} from '../lib/storage.js';
@@ -21,8 +21,9 @@ const storeQueries = (kind, queries) => settingOf(kind)(queriesKey(kind), JSON.s
 // Called when the server has accepted the filter.
 export function recordRecentQuery() {
   if (!state.query) return;
-  const address = addressOf({streams: state.streams, query: state.query, span: kSpan});
-  const others = queriesOf('recent').filter(query => query.address !== address);
+  const {streams, query, isLogql} = state;
+  const address = addressOf({streams, query, isLogql, span: kSpan});
+  const others = queriesOf('recent').filter(other => other.address !== address);
   storeQueries('recent', [{address}, ...others].slice(0, kRecentMax));
 }
 
@@ -81,6 +82,7 @@ export const replacedSearch = (text, isShared) =>
   );
 
 export async function saveSearch(text, isShared, shown) {
+  if (shown.isLogql) throw new HttpError(400, 'a LogQL query cannot be saved; copy its link');
   const old = replacedSearch(text, isShared);
   const search = {...old, ...searchOf(shown), name: searchName(text), private: !isShared};
   if (!isShared) delete search.viewers;

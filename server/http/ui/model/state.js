@@ -12,6 +12,7 @@ import {canCountBy, splitPipeline, stagesOf} from './query.js';
 // `tab` is 'records' or 'patterns', or empty for the default of the query.
 // `columns` replaces the user's own columns, unless it is null. `alert` names the rule whose
 // notification links to this search. `partial` lets it leave out unavailable shards.
+// With `isLogql`, `query` is LogQL, which selects its own streams and has only the tab 'result'.
 export const state = {};
 export const kSpan = 15 * minute;
 
@@ -19,7 +20,8 @@ export function stateOfAddress(address) {
   const given = new URLSearchParams(address.slice(1));
   const parsed = {};
   parsed.streams = given.get('streams') || '*';
-  parsed.query = given.get('q') || '';
+  parsed.isLogql = Boolean(given.get('logql'));
+  parsed.query = given.get('logql') || given.get('q') || '';
   parsed.span = Number(given.get('span')) * second || kSpan;
   parsed.since = Date.parse(given.get('since')) || null;
   parsed.until = parsed.since && (Date.parse(given.get('until')) || now());
@@ -38,6 +40,7 @@ export const readAddress = () => Object.assign(state, stateOfAddress(location.ha
 export function addressOf({
   streams,
   query,
+  isLogql,
   span,
   since,
   until,
@@ -49,7 +52,7 @@ export function addressOf({
   alert,
   partial,
 }) {
-  const parts = {q: query, at, tab, alert, partial};
+  const parts = {[isLogql ? 'logql' : 'q']: query, at, tab, alert, partial};
   if (by !== 'level') parts.by = by;
   if (order === 'event-time') parts.order = order;
   parts.streams = streams;
@@ -83,9 +86,10 @@ export const isPartial = () => state.partial && isByEventTime();
 
 export const live = {since: null, until: null, at: null};
 
-export const recordQuery = () => splitPipeline(state.query).source;
-export const filterTerms = () => splitPipeline(state.query).terms;
-export const hasResult = () => splitPipeline(state.query).rest !== '';
+const nativeParts = () => splitPipeline(state.isLogql ? '' : state.query);
+export const recordQuery = () => nativeParts().source;
+export const filterTerms = () => nativeParts().terms;
+export const hasResult = () => state.isLogql || nativeParts().rest !== '';
 
 // Returns the current query with other `terms`.
 export function withTerms(terms) {
@@ -94,7 +98,8 @@ export function withTerms(terms) {
   return [head, needsWhere && '| where', terms, rest].filter(Boolean).join(' ');
 }
 
-export const activeTab = () => state.tab || (hasResult() ? 'result' : 'records');
+export const activeTab = () =>
+  (!state.isLogql && state.tab) || (hasResult() ? 'result' : 'records');
 
 export const spans = new Map([
   [5 * minute, '5 min'],

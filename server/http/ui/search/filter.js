@@ -4,6 +4,7 @@ import {$, make, narrow} from '../lib/dom.js';
 import {go, useQuery} from '../model/actions.js';
 import {chart, mostFrequentFirst} from '../model/counts.js';
 import {countValues, fieldNames, fields, isCountedOnServer, withStream} from '../model/fields.js';
+import {inOneLine, isOnlyLogql, mayBeLogql} from '../model/logql.js';
 import {kStageExamples, masked, quoted, quotedName, stagesOf, termsOf} from '../model/query.js';
 import {current} from '../model/reading.js';
 import {labelOf} from '../model/records.js';
@@ -26,11 +27,33 @@ watch(['search'], () => {
   $('filter').placeholder = narrow.matches ? 'Filter' : 'Filter: level:>=warn timeout';
 });
 
+// The user chooses the language of a text that may be valid in both.
+watch(['address'], () => {
+  $('search').classList.toggle('logql', state.isLogql);
+  $('language').hidden = !state.isLogql && !mayBeLogql(state.query);
+  $('language-text').textContent = state.isLogql
+    ? 'This is LogQL. It selects its own streams.'
+    : 'This runs as a native query on the selected streams.';
+  $('language-button').textContent = state.isLogql ? 'Run as a native query' : 'Run as LogQL';
+});
+$('language-button').onclick = () => go({query: state.query, isLogql: !state.isLogql, at: null});
+
+const isTypedLogql = text => isOnlyLogql(text) || (state.isLogql && mayBeLogql(text));
+
+$('filter').addEventListener('paste', event => {
+  const text = inOneLine(event.clipboardData.getData('text'));
+  if (!isTypedLogql(text)) return;
+  event.preventDefault();
+  document.execCommand('insertText', false, text);
+});
+
 function applyFilter() {
   // The filter is applied when it loses the focus, which it also does if another view opens.
   if ($('search').hidden) return;
   const query = $('filter').value.trim();
-  if (query !== state.query) useQuery(query);
+  if (query === state.query) return;
+  if (isTypedLogql(query)) go({query, isLogql: true, at: null});
+  else useQuery(query);
 }
 $('filter-form').addEventListener('submit', event => {
   event.preventDefault();
@@ -121,6 +144,7 @@ function suggestionsFor(query, caret) {
       end: 0,
     }));
   }
+  if (isTypedLogql(query)) return [];
   const ofStage = stageSuggestions(query, caret);
   if (ofStage) return ofStage;
   const mask = masked(query);

@@ -46,11 +46,11 @@ function searchLine({title, description, query, streams}, change, tool) {
 
 function queryLine(kind, stored) {
   const all = stateOfAddress(stored.address);
-  const {streams, query} = all;
+  const {streams, query, isLogql} = all;
   return searchLine(
-    {title: stored.name, query, streams},
+    {title: stored.name, query, streams: isLogql ? 'LogQL' : streams},
     // A recent query keeps the current time range and grouping. A saved query restores its own.
-    () => (kind === 'recent' ? {streams, query, at: null} : all),
+    () => (kind === 'recent' ? {streams, query, isLogql, at: null} : all),
     iconButton('close', `Remove ${stored.name || query}`, () => forgetQuery(kind, stored)),
   );
 }

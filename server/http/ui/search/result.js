@@ -11,7 +11,7 @@ import {
 import {isTailing} from '../model/reading.js';
 import {groupOf, partsOf, timeOf, valuesOf} from '../model/records.js';
 import {kResultPage, refreshResult, results, trendStep} from '../model/results.js';
-import {choose, isDetailOpen} from '../model/rows.js';
+import {choose, following, isDetailOpen} from '../model/rows.js';
 import {
   activeTab, denied, filterTerms, hasResult, isLive, isStopped, kStopped, queryError, state,
   timeText, watch,
@@ -145,7 +145,7 @@ function tableLayout(table) {
     has('query');
   const columns = table.columns.filter(({name}) => !isPatterns || name !== 'query');
   const measure = columns.find(({type}) => type === 'number');
-  const most = measure && Math.max(...table.rows.map(row => row[measure.name]));
+  const most = measure && table.rows.reduce((max, row) => Math.max(max, row[measure.name]), 0);
   const cellFor = (column, value) => {
     const cell = make('td', {class: value === null ? `${column.type} soft` : column.type});
     const text = cellText(column, value, table);
@@ -155,6 +155,7 @@ function tableLayout(table) {
       cell.style.setProperty('--part', (100 * value) / most + '%');
     const isField =
       column.type === 'text' &&
+      !state.isLogql &&
       !isDerived &&
       !names.includes('patterns') &&
       !isPatterns &&
@@ -235,11 +236,13 @@ function resultStatus({table, error}) {
   if (queryError) return '';
   if (denied || error) return denied || `No result: ${error}`;
   if (!table && isStopped) return `No result: ${kStopped}`;
-  const isMissing = streams && !chosenStreams().length && !state.streams.startsWith('__');
+  const isMissing =
+    !state.isLogql && streams && !chosenStreams().length && !state.streams.startsWith('__');
   if (!table) return isMissing ? 'No stream matches' : 'Running …';
   const rows = plural(table.rows.length, activeTab() === 'patterns' ? 'pattern' : 'row');
   const asOf = isLive() ? `, as of ${clock(results.get(activeTab()).at)}` : '';
-  return `${rows} from ${plural(table.records, 'record')} · ${timeText()}${asOf}`;
+  const source = state.isLogql ? '' : ` from ${plural(table.records, 'record')}`;
+  return `${rows}${source} · ${timeText()}${asOf}`;
 }
 
 function showResult() {
@@ -256,7 +259,7 @@ function showResult() {
   const hasEnded = table || result.error || queryError || denied || isStopped;
   $('result').setAttribute('aria-busy', !hasEnded);
   $('result-status').textContent = resultStatus(result);
-  const note = table && !table.records && selectionNote();
+  const note = table?.records === 0 && selectionNote();
   $('result-notes').replaceChildren(
     note ? make('li', {}, note) : '',
     ...(table?.warnings || []).map(text => make('li', {class: 'warning'}, text)),
@@ -274,6 +277,6 @@ $('result-more').onclick = () => {
 
 watch(['address', 'counts', 'tick'], () => {
   const isInUse = (canHover.matches && $('result').matches(':hover')) || isDetailOpen;
-  refreshResult(isTailing() && !isInUse);
+  refreshResult((state.isLogql ? isLive() && following : isTailing()) && !isInUse);
 });
 watch(['address', 'status', 'results'], showResult);

@@ -1,0 +1,86 @@
+// Recognizes LogQL (docs/logql.md), and runs it through the node's Loki API.
+
+import {get, queryOf} from '../lib/api.js';
+import {plural, second} from '../lib/format.js';
+import {isoTime} from '../lib/time.js';
+import {kStageExamples, masked} from './query.js';
+import {noteOutage} from './records.js';
+import {isPartial} from './state.js';
+
+const kLinesMax = 1000; // the user is told if there are more
+
+// These match masked text, in which a quoted string consists of '_'.
+const kSelector = /^[\s(]*\{\s*[\w.-]+\s*(?:=~?|![=~])\s*_[^{}]*\}\s*/;
+const kRangeFunction = /\b(?:\w+_over_time|(?:bytes_)?rate|rate_counter)\s*\([^{]*\{/;
+
+export const mayBeLogql = text => [kSelector, kRangeFunction].some(re => re.test(masked(text)));
+
+// A text such as {host="web1"} | json is also a native query, and remains one. This is true for
+// those that the native language would reject, and for a selector that names a stream, which it
+// would take for a field. The agents of containers do send such a field, with stdout or stderr.
+export function isOnlyLogql(text) {
+  const mask = masked(text);
+  const [selector] = mask.match(kSelector) || [];
+  if (!selector) return kRangeFunction.test(mask);
+  if (/[{,]\s*stream\s*[=!]/.test(selector) && !/["`]std(out|err)["`]/.test(text)) return true;
+  const rest = mask.slice(selector.length);
+  if (/^(![=>]|!~\s)/.test(rest)) return true;
+  const stages = /^\|[^|]/.test(rest) ? [...rest.matchAll(/(?<!\|)\|(?!\|)\s*(\w*)/g)] : [];
+  return stages.some(([, name]) => !Object.hasOwn(kStageExamples, name.toLowerCase()));
+}
+
+// In a single line, a comment would swallow the rest of the query.
+export function inOneLine(text) {
+  const kStringOrComment = /("(?:\\.|[^"\\])*"|`[^`]*`|\/\*[^]*?\*\/)|(?:#|\/\/).*/g;
+  return text.replace(kStringOrComment, '$1').replace(/\s*\n\s*/g, ' ');
+}
+
+const textColumns = names => names.map(name => ({name, type: 'text'}));
+
+function tableOfLines(streams) {
+  const lines = streams.flatMap(({stream: all, values}) => {
+    const {stream = '', detected_level: guess = '', level, ...rest} = all;
+    const labels = Object.entries(rest).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+    const cells = {level: level ?? (guess === 'unknown' ? '' : guess), stream};
+    return values.map(([ns, line]) => [BigInt(ns), {...cells, line, labels: labels.join(' ')}]);
+  });
+  lines.sort(([a], [b]) => Number(b - a));
+  const rows = lines.map(([ns, cells]) => ({_time: isoTime(Number(ns / 1000000n)), ...cells}));
+  const warning = `truncated: only the newest ${plural(kLinesMax, 'line')} were loaded`;
+  return {
+    rows,
+    columns: [{name: '_time', type: 'time'}, ...textColumns(['level', 'stream', 'line', 'labels'])],
+    warnings: rows.splice(kLinesMax).length ? [warning] : [],
+  };
+}
+
+// A parser can find labels with the names of the two columns that are not labels.
+const columnOf = label => (/^_(time|value)$/.test(label) ? `${label}_extracted` : label);
+
+function tableOfSeries(series, step) {
+  const names = [...new Set(series.flatMap(({metric}) => Object.keys(metric)))].sort();
+  const rows = series.flatMap(({metric, values}) =>
+    values.map(([seconds, value]) => ({
+      _time: isoTime(Math.round(seconds * second)),
+      ...Object.fromEntries(names.map(name => [columnOf(name), metric[name] ?? null])),
+      _value: Number.isFinite(Number(value)) ? Number(value) : null,
+    })),
+  );
+  const labels = textColumns(names.map(columnOf));
+  const columns = [{name: '_time', type: 'time'}, ...labels, {name: '_value', type: 'number'}];
+  return {rows, columns, warnings: [], step};
+}
+
+// Returns a table as in results.js: the newest lines of the range, or a row for each point.
+export async function readLogql(query, {from, to, step}, signal) {
+  const range = {start: isoTime(from), end: isoTime(to), step: step / second};
+  const path = `loki/api/v1/query_range${queryOf({query, ...range, limit: kLinesMax + 1})}`;
+  const response = await get(path, signal, {'X-Lignum-Partial': isPartial()}).catch(error => {
+    throw noteOutage(error);
+  });
+  const {data, warnings = []} = await response.json();
+  const table =
+    data.resultType === 'streams' ? tableOfLines(data.result) : tableOfSeries(data.result, step);
+  table.warnings.push(...warnings);
+  return {...table, from, to};
+}

@@ -1,0 +1,87 @@
+"""Tests LogQL queries in the search of the web UI, in Chromium."""
+
+import json
+import urllib.parse
+
+import pytest
+
+from tests.harness.browser import CHROMIUM
+from tests.server.http.nodes import start_with_admin
+
+pytestmark = pytest.mark.needs(CHROMIUM)
+
+LINES = "#result-table td:nth-child(4)"
+ERRORS = '{app="shop"} | logfmt | status >= 500 | line_format "{{.path}}"'
+
+
+def link(query):
+    return "#" + urllib.parse.urlencode({"logql": query})
+
+
+def enter(page, query):
+    page.click("#filter")
+    page.run("document.getElementById('filter').select()")
+    page.type(query)
+    page.press("Enter")
+
+
+class TestLogql:
+    @pytest.fixture(scope="class")
+    def node(self, class_cluster):
+        node = start_with_admin(class_cluster, "--groups", "1")
+        for stream, text in (("web", "path=/cart status=502\npath=/pay status=200\n"),
+                             ("jobs", "path=/mail status=503\n")):
+            node.logctl("append", stream, "--create", "-F", "app=shop", stdin=text)
+        return node
+
+    def test_link_of_a_pasted_query_shows_what_its_reader_may_read(self, node, page):
+        page.show("#streams=web")
+        enter(page, ERRORS)
+        page.expect_texts(LINES, ["/mail", "/cart"])
+        address = page.run("location.hash")
+        page.show(address, node.add_user("reader", "--read", "jobs").key)
+        page.expect_texts(LINES, ["/mail"])
+        page.expect("document.getElementById('filter').value", ERRORS)
+
+    def test_metric_query_is_plotted(self, page):
+        page.show("#streams=web")
+        enter(page, 'sum by (stream) (count_over_time({app="shop"}[1h]))')
+        page.expect_texts("#result-table th", ["_time", "stream", "_value"])
+        page.expect_texts("#plot .legend > span", ["web", "jobs"])
+        page.expect_texts("#result-table tr:last-child .number:not(th)", ["2"])
+
+    def test_error_is_shown_and_a_native_query_returns_to_the_records(self, page):
+        page.show(link('{app="shop"} |= oops') + "&streams=web")
+        page.expect("/^LogQL, character/.test(texts('#filter-error')[0])")
+        enter(page, "status=502 cart")
+        page.expect_texts("#rows .msg", ["path=/cart status=502"])
+        page.expect_texts("#language, #filter-error", [])
+
+    def test_text_that_is_valid_in_both_languages_stays_native(self, page):
+        page.show("#streams=jobs")
+        enter(page, '{app="shop"}')
+        page.expect_texts("#rows .msg", ["path=/mail status=503"])
+        page.click("#language-button")
+        page.expect(f"texts('{LINES}').length", 3)
+        page.click("#language-button")
+        page.expect_texts("#rows .msg", ["path=/mail status=503"])
+
+    def test_only_what_cannot_be_native_is_taken_for_logql(self, page):
+        logql = ['{stream="web"}', '{a="b"}|="x"', '{a=~"b"} != "x"', '{a="b"} | json | n > 1',
+                 '{a=`b`} | pattern "<x>"', 'quantile_over_time(0.9, {a="b"} | unwrap n [1m])']
+        native = ['{a="b"}', '{a="b"} | json | top 10 c', '{stream="stderr"}', '{"id":7}',
+                  '{a="b"} get|set', '{a="b"} || c', '"rate({a})"', 'rate limit', '{a="|="} x']
+        page.show("#streams=web")
+        page.expose_modules()
+        assert page.run(f"{json.dumps(logql + native)}.filter(isOnlyLogql)") == logql
+
+    def test_comments_of_a_pasted_query_end_with_their_lines(self, page):
+        page.show("#streams=web")
+        page.click("#filter")
+        text = '{app="shop"} # the shop\n  != "#" // no anchors\n  |= "/pay"'
+        page.run(f"""(clipboardData => {{
+          clipboardData.setData('text', {json.dumps(text)});
+          document.activeElement.dispatchEvent(new ClipboardEvent('paste', {{clipboardData}}));
+        }})(new DataTransfer())""")
+        page.press("Enter")
+        page.expect_texts(LINES, ["path=/pay status=200"])
