@@ -517,7 +517,7 @@ class EraseCommand final : public Command {
       return fail(Errc::kInvalidArgument,
                   "erase needs a filter or a time, such as --text WORD (a word by itself names a "
                   "stream); to delete all records, use 'logctl streams trim' or 'logctl streams "
-                  "delete --now'");
+                  "rm --now'");
     }
     return with_client(
         run_erase,

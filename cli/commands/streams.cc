@@ -601,7 +601,7 @@ Result<void> refuse_ambiguous_purge(Client& client, const std::string& name) {
   if (found == deleted.end()) return {};
   return fail(Errc::kInvalidArgument,
               fmt::format("a stream called {0} is already deleted; purge it with 'logctl streams "
-                          "delete {1} --now'. "
+                          "rm {1} --now'. "
                           "To purge a new {0} instead, first delete it without --now",
                           name, found->name));
 }

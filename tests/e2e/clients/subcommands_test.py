@@ -1,7 +1,5 @@
 """Tests the subcommands that the nouns of logctl share, and old spellings, against real nodes."""
 
-from tests.harness import wait_until
-
 # The arguments of `add` for each noun. The first one is the name.
 OBJECTS = {
     "users": "ada --admin",
@@ -73,7 +71,8 @@ def test_backups_are_read_from_the_location_of_the_cluster(cluster):
     store = cluster.directory / "store"
     store.mkdir()
     node = cluster.start_node("--backup-url", store)
-    wait_until(lambda: node.status().get("backup", {}).get("exists"), "the first backup exists")
+    # The schedule makes no backups while the cluster has no streams, so this stays the only one.
+    node.logctl("backups", "add", store)
     [backup] = node.logctl_json("backups", "ls")
     assert backup["authenticated"]
     assert backup["name"] == node.logctl_json("backups", "ls", store)[0]["name"]
