@@ -32,6 +32,11 @@ bool has_space(std::string_view text) {
   return !text.empty();
 }
 
+bool needs_quotes(std::string_view value) {
+  return value.empty() || has_space(value) ||
+         value.find_first_of("\"'`()") != std::string_view::npos;
+}
+
 struct FilterArgument {
   std::string query;
   // Set if `query` compares a field with this literal value, although the argument has another
@@ -55,11 +60,9 @@ FilterArgument read_filter_argument(const std::string& argument) {
       std::array<std::string_view, 3>{" OR ", " AND ", " NOT "},
       [&](std::string_view conjunction) { return rest.find(conjunction) != std::string::npos; });
   const std::string_view value = rest.substr(found.size());
-  const bool needs_quotes =
-      value.empty() || has_space(value) || value.find_first_of("\"'`()") != std::string_view::npos;
   // No level contains a space, so level=error msg=boom must be several conditions.
   const bool pasted = name == "level";
-  if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes) {
+  if (!query::is_bare_name(name) || found.empty() || several || pasted || !needs_quotes(value)) {
     return {.query = argument};
   }
   std::string literal = fmt::format("{}{}{}", name, found, query::quoted(value));

@@ -162,8 +162,18 @@ std::string probe_failure(const ProbeReply& reply) {
                      reply.text.empty() ? "" : ": ", reply.text);
 }
 
-// Probes the node at `endpoint`, or at `options.urls` if that is empty, until it passes or
-// `deadline` is reached. Prints the result, and returns true if the node has passed.
+// Probes the node at `endpoint`, or at `options.urls` if that is empty.
+ProbeReply probe_endpoint(const Runtime& runtime, const ReadyOptions& options,
+                          const std::string& endpoint, std::chrono::milliseconds timeout) {
+  if (endpoint.empty()) return probe_node(options.urls, timeout, runtime.interrupted);
+  const auto urls = urls_of_endpoint(runtime, endpoint, probe_path(options));
+  if (!urls)
+    return {.url = endpoint, .code = CURLE_COULDNT_CONNECT, .text = urls.error().message()};
+  return probe_node(*urls, timeout, runtime.interrupted);
+}
+
+// Calls probe_endpoint() until the node passes or `deadline` is reached. Prints the result, and
+// returns true if the node has passed.
 bool check_node(const Runtime& runtime, const ReadyOptions& options, const std::string& endpoint,
                 std::chrono::steady_clock::time_point deadline) {
   using std::chrono::steady_clock;
@@ -175,12 +185,7 @@ bool check_node(const Runtime& runtime, const ReadyOptions& options, const std::
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - steady_clock::now());
     std::chrono::milliseconds timeout = runtime.global.timeout;
     if (waits) timeout = std::min(timeout, std::max(left, kProbeTimeoutMin));
-    const Result<std::vector<std::string>> urls =
-        endpoint.empty() ? options.urls : urls_of_endpoint(runtime, endpoint, probe_path(options));
-    const ProbeReply reply =
-        urls ? probe_node(*urls, timeout, runtime.interrupted)
-             : ProbeReply{
-                   .url = endpoint, .code = CURLE_COULDNT_CONNECT, .text = urls.error().message()};
+    const ProbeReply reply = probe_endpoint(runtime, options, endpoint, timeout);
     if (reply.status == kStatusOk) {
       const bool is_one_of_many = runtime.global.access.endpoints.size() > 1;
       runtime.terminal.data((is_one_of_many ? endpoint + ": " : "") + reply.text + "\n");

@@ -22,26 +22,27 @@ std::string listed_spelling(const std::string& word, const std::vector<std::stri
   return std::string(row->listed);
 }
 
+int value_count(const CLI::App& command, const std::string& flag) {
+  const CLI::Option* const option = find_option(command, flag);
+  return option == nullptr ? 0 : option->get_items_expected_min();
+}
+
 // Appends the listed form of the flag `argument` to `out`. Returns how many of the following
 // arguments are its values, which the parser takes whatever they look like.
 int add_listed_flag(const CLI::App& command, const std::string& argument,
                     std::vector<std::string>& out) {
-  const auto value_count = [&command](const std::string& flag) {
-    const CLI::Option* const option = find_option(command, flag);
-    return option == nullptr ? 0 : option->get_items_expected_min();
-  };
   if (argument.starts_with("--")) {
     const std::string name = argument.substr(0, argument.find('='));
     const std::string listed = listed_spelling(name, flag_names(command));
     out.push_back(listed + argument.substr(name.size()));
-    return value_count(listed) - (argument.size() > name.size() + 1 ? 1 : 0);
+    return value_count(command, listed) - (argument.size() > name.size() + 1 ? 1 : 0);
   }
   // Short flags can be combined, and the last one can be joined with its value: -fpwarn.
   for (std::size_t at = 1; at < argument.size(); ++at) {
     const std::string name = {'-', argument[at]};
     const std::string listed = listed_spelling(name, flag_names(command));
     if (find_option(command, listed) == nullptr) break;
-    if (value_count(listed) == 0) continue;
+    if (value_count(command, listed) == 0) continue;
     const bool has_value = at + 1 < argument.size();
     if (listed == name) {
       out.push_back(argument);
@@ -50,7 +51,7 @@ int add_listed_flag(const CLI::App& command, const std::string& argument,
       out.push_back(listed);
       if (has_value) out.push_back(argument.substr(at + 1));
     }
-    return value_count(listed) - (has_value ? 1 : 0);
+    return value_count(command, listed) - (has_value ? 1 : 0);
   }
   out.push_back(argument);
   return 0;

@@ -229,6 +229,7 @@ NodeProblem problem_of(const wire::NodeProblem& reported) {
 }
 
 void decode_disk(const wire::StatReply& reply, NodeStat& stat) {
+  stat.disk_free_bytes = reply.disk_free_bytes();
   stat.disk_full = reply.disk_full();
   if (reply.has_disk_accounts()) {
     const wire::DiskAccounts& accounts = reply.disk_accounts();
@@ -254,7 +255,6 @@ NodeStat stat_of(const wire::StatReply& reply) {
   stat.uptime = std::chrono::milliseconds(reply.uptime_ms());
   stat.data_directory = reply.data_directory();
   stat.http_port = reply.http_port();
-  stat.disk_free_bytes = reply.disk_free_bytes();
   if (reply.has_clock_ahead_us()) stat.clock_ahead = Duration(reply.clock_ahead_us());
   decode_disk(reply, stat);
   stat.evicted_records = reply.evicted_records();

@@ -67,9 +67,8 @@ void walk_help(const std::string& path, ListedCommands& all) {
     const std::size_t long_name = name.find("--");
     command.flags[name.substr(long_name)] = long_name == 0 ? "" : name.substr(0, 2);
   }
-  for (const std::string& name : command.subcommands) {
-    walk_help(path.empty() ? name : path + " " + name, all);
-  }
+  const std::string prefix = path.empty() ? "" : path + " ";
+  for (const std::string& name : command.subcommands) walk_help(prefix + name, all);
 }
 
 const ListedCommands& listed_commands() {

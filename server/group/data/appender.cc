@@ -19,6 +19,7 @@
 #include "server/base/waiters.h"
 #include "server/group/data/append_queue.h"
 #include "server/group/data/read/closed_time_proposer.h"
+#include "server/group/data/read/shard_store.h"
 #include "server/group/replica_replies.h"
 #include "server/group/requests.h"
 #include "server/replica/disk_space_guard.h"

@@ -13,7 +13,6 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
-#include "raft/base/error.h"
 #include "raft/base/types.h"
 #include "tests/e2e/support/connect.h"
 

@@ -52,7 +52,7 @@ Item* pick(Random& random, std::vector<Item>& items, const Wanted& wanted) {
 // Returns a mutator that calls `change(draft, item)` with the item that `picker` picks. It does not
 // apply to a history without such an item.
 template <class Item, class Change>
-HistoryMutator with(Item* (*picker)(Random&, HistoryDraft&), Change change) {
+HistoryMutator with(Item* (*picker)(Random&, HistoryDraft&), const Change& change) {
   return [picker, change](Random& random, HistoryDraft& draft) {
     Item* const item = picker(random, draft);
     if (item == nullptr) return false;

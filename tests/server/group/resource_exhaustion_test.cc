@@ -11,7 +11,6 @@
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
-#include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "net/proto/client.pb.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"

@@ -16,6 +16,7 @@
 #include "server/base/env.h"
 #include "server/group/host/group_files.h"
 #include "server/replica/replica.h"
+#include "server/service/call.h"
 #include "storage/node/state_store.h"
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"

@@ -31,7 +31,6 @@
 #include "server/group/data/data_group.h"
 #include "server/replica/replica.h"
 #include "server/service/call.h"
-#include "storage/format/compression.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 #include "storage/format/record_batch.h"
