@@ -425,7 +425,7 @@ Result<bool> copy_inherited(BackupRepository& repository, const std::function<bo
   if (!copied && copied.error().code() == Errc::kCancelled) return false;
   TRY(copied);
   // This fails if the parent is an empty mount point, whose objects must not pass for lost ones.
-  TRY(repository.all_data());
+  TRY(repository.scan_all_data([](const std::string&, const storage::StoredObject&) {}));
   if (damaged < missing.size()) TRY(repository.get_data(missing[damaged]));
   TRY(others);
   if (damaged < missing.size() || !has_all) return false;

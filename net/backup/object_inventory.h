@@ -4,10 +4,14 @@
 // backup needs. A backup reuses objects that an expiry, a lifecycle rule or an attacker may have
 // deleted or changed, so it trusts none that it has not confirmed (docs/design/0018-backup.md).
 
+#include <array>
+#include <cstddef>
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
@@ -54,16 +58,49 @@ class ObjectInventory {
   // Locks the needed objects for at least `period` from `now`, with a margin. Returns until when.
   [[nodiscard]] Result<WallTime> lock_needed(WallTime now, Duration period);
 
+  // Estimates the memory that this object takes.
+  [[nodiscard]] std::size_t memory_bytes() const;
+
  private:
+  using Hash = std::array<unsigned char, 32>;
+  // A tier has millions of objects, so each has only this, and no string or message.
+  struct Facts {
+    // From the listing, if `is_listed`.
+    std::uint64_t listed_bytes = 0;
+    WallTime listed_written{};
+    // From the ObjectName of the first call of need(), if `is_needed`. `key` indexes key_ids_.
+    std::uint64_t needed_bytes = 0;
+    WallTime needed_written{};
+    std::uint32_t key = 0;
+    bool is_listed : 1 = false;
+    bool is_archived : 1 = false;
+    bool is_deleted : 1 = false;
+    bool is_needed : 1 = false;
+    bool is_sidecar : 1 = false;
+    bool is_locked : 1 = false;
+
+    [[nodiscard]] storage::StoredObject stored() const;
+  };
+  using Objects = std::map<Hash, Facts>;
+
+  [[nodiscard]] static Hash to_hash(const std::string& sha256);
+  [[nodiscard]] static std::string to_sha256(const Hash& hash);
+  // Returns null unless the object is listed.
+  [[nodiscard]] const Facts* find_listed(const schema::ObjectName& object) const;
+  // Adds the object if it is unknown.
+  [[nodiscard]] Facts& facts_of(const schema::ObjectName& object);
+  // Returns what need() was given, with the time that check_needed() has last confirmed.
+  [[nodiscard]] schema::ObjectName needed_name(const Objects::value_type& needed) const;
+  void forget_listing();
+
   BackupRepository& repository_;
-  storage::StoredObjects listed_;
+  Objects objects_;
+  // The backup keys of the needed objects, each once.
+  std::vector<std::string> key_ids_;
   // The objects that read_changed() has found intact, until confirm() asks for them.
   std::set<std::pair<std::string, WallTime>> read_intact_;
-  // The remaining containers are keyed by BackupRepository::name_of().
+  // Like read_intact_, this holds results of BackupRepository::name_of().
   std::set<std::string> lost_;
-  std::map<std::string, schema::ObjectName> needed_;
-  std::set<std::string> sidecars_;
-  std::set<std::string> locked_;
   WallTime locked_until_;
 };
 

@@ -66,6 +66,10 @@ std::unexpected<Error> from_newer_version(std::string_view path, std::string_vie
               fmt::format("{} {}; upgrade{} to use it", path, kFromNewerVersion, target));
 }
 
+bool is_data_name(std::string_view name) {
+  return name.size() == 2 * kHashBytes && is_lowercase_hex(name);
+}
+
 std::string hash_of(Bytes bytes) {
   std::string hash(kHashBytes, '\0');
   const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> context(EVP_MD_CTX_new(),
@@ -314,7 +318,7 @@ Result<storage::StoredObjects> BackupRepository::objects(Part part) {
   // Foreign files are neither read nor deleted.
   std::erase_if(found, [part](const storage::StoredObjects::value_type& each) {
     const std::string& name = each.first;
-    if (part == Part::kData) return name.size() != 2 * kHashBytes || !is_lowercase_hex(name);
+    if (part == Part::kData) return !is_data_name(name);
     if (part == Part::kRetention) return !parse_integer<std::uint32_t>(name);
     if (part == Part::kHolds) return name.size() != kClusterDigits || !is_lowercase_hex(name);
     return name == kTierMarkerName || name.find('T') != kDateDigits ||
@@ -402,14 +406,28 @@ std::unexpected<Error> BackupRepository::parent_unavailable(const Error& why) co
 }
 
 Result<storage::StoredObjects> BackupRepository::all_data() {
+  storage::StoredObjects all;
+  const auto add = [&all](const std::string& name, const storage::StoredObject& object) {
+    all[name] = object;
+  };
+  TRY(scan_all_data(add));
+  return all;
+}
+
+Result<void> BackupRepository::scan_all_data(const storage::ObjectStore::Visitor& visit) {
+  bool is_empty = true;
+  const auto pass = [&](const std::string& name, const storage::StoredObject& object) {
+    // Foreign files are neither read nor deleted.
+    if (!is_data_name(name)) return;
+    is_empty = false;
+    visit(name, object);
+  };
   // The parent comes first, because it is dropped once its objects are here.
   TRY_ASSIGN(older, parent());
-  TRY_ASSIGN(inherited, older ? older->all_data() : storage::StoredObjects());
+  if (older) TRY(older->scan_all_data(pass));
   // A disk that is not mounted must not look as if nothing were left to copy.
-  if (older && inherited.empty()) return parent_unavailable(Error(Errc::kNotFound, "it is empty"));
-  TRY_ASSIGN(all, objects(Part::kData));
-  all.merge(inherited);
-  return all;
+  if (older && is_empty) return parent_unavailable(Error(Errc::kNotFound, "it is empty"));
+  return store_.scan(path_of(Part::kData), pass);
 }
 
 Result<std::vector<std::string>> BackupRepository::backups() {

@@ -129,6 +129,8 @@ class BackupRepository {
   [[nodiscard]] Result<std::unique_ptr<BackupRepository>> parent();
   // Lists data/ together with that of the parent.
   [[nodiscard]] Result<storage::StoredObjects> all_data();
+  // The same, as ObjectStore::scan(). If a name is passed twice, the later call counts.
+  [[nodiscard]] Result<void> scan_all_data(const storage::ObjectStore::Visitor& visit);
 
   // Returns the backup names, newest first.
   [[nodiscard]] Result<std::vector<std::string>> backups();

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <expected>
 #include <filesystem>
+#include <functional>
 #include <random>
 #include <string>
 #include <string_view>
@@ -103,31 +104,49 @@ Result<void> DirectoryStore::check_root() const {
   return fail(Errc::kUnavailable, root_ + " is gone; is the disk mounted?");
 }
 
-Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view directory_path) const {
+Result<void> DirectoryStore::for_each_name(
+    std::string_view directory_path,
+    const std::function<Result<void>(const std::string&)>& visit) const {
   TRY(check_root());
   const std::string path = fmt::format("{}/{}", root_, directory_path);
-  std::vector<std::string> names;
   std::error_code error;
   for (std::filesystem::directory_iterator each(path, error), end; !error && each != end;
        each.increment(error)) {
-    names.push_back(each->path().filename());
+    TRY(visit(each->path().filename()));
   }
   if (error && error != std::errc::no_such_file_or_directory) return file_error(path, error);
+  return {};
+}
+
+Result<std::vector<std::string>> DirectoryStore::names_in(std::string_view directory_path) const {
+  std::vector<std::string> names;
+  const auto add = [&names](const std::string& name) -> Result<void> {
+    names.push_back(name);
+    return {};
+  };
+  TRY(for_each_name(directory_path, add));
   std::ranges::sort(names);
   return names;
 }
 
 Result<StoredObjects> DirectoryStore::list(std::string_view directory_path) {
-  TRY_ASSIGN(names, names_in(directory_path));
   StoredObjects objects;
-  for (const std::string& name : names) {
-    if (!is_object(name)) continue;
+  const auto add = [&objects](const std::string& name, const StoredObject& object) {
+    objects.emplace(name, object);
+  };
+  TRY(scan(directory_path, add));
+  return objects;
+}
+
+Result<void> DirectoryStore::scan(std::string_view directory_path, const Visitor& visit) {
+  return for_each_name(directory_path, [&](const std::string& name) -> Result<void> {
+    if (!is_object(name)) return {};
     const auto object = find(fmt::format("{}/{}", directory_path, name));
-    if (object) objects.emplace(name, *object);
+    if (object) visit(name, *object);
     // Another process may be removing old backups concurrently.
     if (!object && object.error().code() != Errc::kNotFound) return std::unexpected(object.error());
-  }
-  return objects;
+    return {};
+  });
 }
 
 Result<std::vector<std::string>> DirectoryStore::directories() {

@@ -4,6 +4,7 @@
 // system. open_store() creates one for a path or a file:// URL.
 
 #include <cstddef>
+#include <functional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -26,6 +27,7 @@ class DirectoryStore final : public ObjectStore {
   explicit DirectoryStore(std::string path) : root_(std::move(path)) {}
 
   [[nodiscard]] Result<StoredObjects> list(std::string_view directory_path) override;
+  [[nodiscard]] Result<void> scan(std::string_view directory_path, const Visitor& visit) override;
   [[nodiscard]] Result<std::vector<std::string>> directories() override;
   [[nodiscard]] Result<StoredObject> find(const std::string& name) override;
   [[nodiscard]] Result<std::vector<std::byte>> get(const std::string& name) override;
@@ -37,7 +39,10 @@ class DirectoryStore final : public ObjectStore {
 
  private:
   [[nodiscard]] Result<void> check_root() const;
-  // Lists a directory, including names with a dot.
+  // These two list a directory, including names with a dot. Only names_in() sorts them.
+  [[nodiscard]] Result<void> for_each_name(
+      std::string_view directory_path,
+      const std::function<Result<void>(const std::string&)>& visit) const;
   [[nodiscard]] Result<std::vector<std::string>> names_in(std::string_view directory_path) const;
   // Removes the temporary files of writers that were killed long ago.
   void remove_stale_temp_files(const std::string& directory_path, WallTime now);

@@ -59,6 +59,14 @@ class ObjectStore {
   // Returns the objects directly in `directory`, keyed by the rest of the name. A missing directory
   // is empty. Recently written objects may be missing.
   [[nodiscard]] virtual Result<StoredObjects> list(std::string_view directory) = 0;
+  // Passes each object of list() to `visit`, in any order, if possible without holding all of them
+  // in memory. After an error, only some have been passed. `visit` must not use the store.
+  using Visitor = std::function<void(const std::string& name, const StoredObject&)>;
+  [[nodiscard]] virtual Result<void> scan(std::string_view directory, const Visitor& visit) {
+    TRY_ASSIGN(objects, list(directory));
+    for (const auto& [name, object] : objects) visit(name, object);
+    return {};
+  }
   // Returns the names of the top-level directories.
   [[nodiscard]] virtual Result<std::vector<std::string>> directories() = 0;
   // Unlike list(), these two always see recent writes. kNotFound if there is no such object.

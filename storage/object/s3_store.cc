@@ -244,6 +244,7 @@ class S3Store final : public ObjectStore {
   }
 
   Result<StoredObjects> list(std::string_view directory) override;
+  Result<void> scan(std::string_view directory, const Visitor& visit) override;
   Result<std::vector<std::string>> directories() override;
   Result<StoredObject> find(const std::string& name) override;
   Result<std::vector<std::byte>> get(const std::string& name) override;
@@ -292,6 +293,9 @@ class S3Store final : public ObjectStore {
       const std::function<Result<void>(const std::string&, const Xml&)>& visit);
   // Reads an element of a listing.
   [[nodiscard]] Result<StoredObject> listed_object(const Xml& element) const;
+  // Passes each object or version in `directory` to `visit`.
+  [[nodiscard]] Result<void> walk_objects(const S3Listing& listing, std::string_view directory,
+                                          const Visitor& visit);
   // Reads a subresource of the bucket, such as "lifecycle". Empty if the bucket has none, or the
   // store does not know it.
   [[nodiscard]] Result<Xml> bucket_setting(const std::string& name);
@@ -534,23 +538,36 @@ Result<StoredObject> S3Store::listed_object(const Xml& element) const {
                       .archived = is_archive_class(element.get("StorageClass", ""))};
 }
 
-Result<StoredObjects> S3Store::list(std::string_view directory) {
+Result<void> S3Store::walk_objects(const S3Listing& listing, std::string_view directory,
+                                   const Visitor& visit) {
   const std::string prefix = fmt::format("{}{}/", options_.prefix, directory);
-  StoredObjects objects;
-  const auto add = [&](const std::string& kind, const Xml& element) -> Result<void> {
+  return walk(listing, prefix, [&](const std::string& kind, const Xml& element) -> Result<void> {
     if (kind != "Contents" && kind != "Version") return {};
     const std::string key = element.get("Key", "");
     if (!key.starts_with(prefix)) return std::unexpected(not_understood());
     TRY_ASSIGN(object, listed_object(element));
     object.deleted = kind == "Version" && element.get("IsLatest", "") != "true";
-    StoredObject& known = objects.try_emplace(key.substr(prefix.size()), object).first->second;
+    visit(key.substr(prefix.size()), object);
+    return {};
+  });
+}
+
+Result<StoredObjects> S3Store::list(std::string_view directory) {
+  StoredObjects objects;
+  const auto add = [&objects](const std::string& name, const StoredObject& object) {
+    StoredObject& known = objects.try_emplace(name, object).first->second;
     known.bytes = object.bytes;
     known.archived = known.archived && object.archived;
-    return {};
   };
-  TRY(walk(kCurrentObjects, prefix, add));
-  if (old_versions_) TRY(walk(kAllVersions, prefix, add));
+  TRY(walk_objects(kCurrentObjects, directory, add));
+  if (old_versions_) TRY(walk_objects(kAllVersions, directory, add));
   return objects;
+}
+
+Result<void> S3Store::scan(std::string_view directory, const Visitor& visit) {
+  // The versions of an object must be merged, which takes the whole listing.
+  if (old_versions_) return ObjectStore::scan(directory, visit);
+  return walk_objects(kCurrentObjects, directory, visit);
 }
 
 Result<std::vector<std::string>> S3Store::directories() {

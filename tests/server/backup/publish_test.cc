@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <malloc.h>
 
 #include <algorithm>
 #include <array>
@@ -20,6 +21,7 @@
 #include "net/backup/backup_job.h"
 #include "net/backup/backup_retention.h"
 #include "net/backup/cluster_reader.h"
+#include "net/backup/object_inventory.h"
 #include "net/backup/repository.h"
 #include "net/backup/sublist.h"
 #include "net/backup/verify.h"
@@ -63,6 +65,28 @@ TEST(TierStoreKeys, NewKeyWorksAtOnce) {
         net::BackupRepository(*objects, "c", keys).put_sublist({}, bundles).value());
     EXPECT_TRUE(tier.load({}, {.record = sublist}));
   }
+}
+
+TEST(ObjectInventory, TakesLittleMemoryPerObject) {
+  constexpr std::size_t kObjects = 10'000;
+  MemoryStore store;
+  net::BackupRepository repository(store, "c");
+  std::vector<schema::ObjectName> objects;
+  objects.reserve(kObjects);
+  for (std::size_t i = 0; i < kObjects; ++i)
+    objects.push_back(
+        repository.put_data(std::vector<std::byte>(i % 100 + 1, static_cast<std::byte>(i / 100)))
+            .value());
+  const std::size_t before = ::mallinfo2().uordblks;
+  net::ObjectInventory inventory(repository);
+  ASSERT_TRUE(inventory.list());
+  for (std::size_t i = 1; i < kObjects; ++i) inventory.need(objects[i]);
+  ASSERT_TRUE(inventory.check_needed());
+  EXPECT_LE(::mallinfo2().uordblks, before + inventory.memory_bytes());
+  EXPECT_LE(inventory.memory_bytes(), 128 * kObjects);
+  const storage::StoredObjects unneeded = inventory.take_unneeded();
+  EXPECT_EQ(unneeded.size(), 1U);
+  EXPECT_TRUE(unneeded.contains(net::BackupRepository::name_of(objects[0])));
 }
 
 // Shard 0 begins with 12 records, and each bundle has two.
