@@ -129,6 +129,8 @@ class BackupJob {
   [[nodiscard]] Result<void> omit_streams(const std::set<StreamId>& deleted);
   // Records the other keys that the needed objects use, and warns about them.
   void note_other_keys();
+  // Warns if the memory that grows with the store exceeds BackupOptions::memory_warning_bytes.
+  void check_memory();
   // Writes the backup's own file.
   [[nodiscard]] BackupStep<void> finish();
 
@@ -684,6 +686,21 @@ void BackupJob::note_other_keys() {
   }
 }
 
+void BackupJob::check_memory() {
+  // expire_backups() holds the name of an object up to three times.
+  constexpr std::size_t kUnneededObjectBytes = 400;
+  constexpr std::size_t kRangeBytes = sizeof(schema::BundleShard) + 16;
+  std::size_t bytes =
+      objects_.memory_bytes() + outcome_.listed_before.size() * kUnneededObjectBytes;
+  for (const auto& [group, source] : sources_) bytes += count_ranges(source.tier) * kRangeBytes;
+  if (bytes <= options_.memory_warning_bytes.value_or(bytes)) return;
+  outcome_.warnings.push_back(
+      fmt::format("each backup needs {} MiB of memory beyond limits.memory to track the stored "
+                  "objects, and more as they grow; give every node more memory and raise that "
+                  "setting, or shorten the retention of streams",
+                  bytes >> 20U));
+}
+
 BackupStep<void> BackupJob::finish() {
   TRY_ASSIGN(info, cluster_.cluster());
   if (info.id != info_.id)
@@ -700,6 +717,7 @@ BackupStep<void> BackupJob::finish() {
   // This is still the listing of TierPublisher::locate().
   if (tier_.publishes()) outcome_.listed_before = objects_.take_unneeded();
   TRY(restart_if_missing(objects_.check_needed()));
+  check_memory();
   TRY_ASSIGN(policy, store_.policy());
   std::ranges::move(policy.warnings, std::back_inserter(outcome_.warnings));
   if (policy.lock_period) TRY(lock_objects(*policy.lock_period));

@@ -44,6 +44,8 @@ struct BackupOptions {
   std::vector<BackupKey> keys{};
   // The backup warns if a group's list of bundles is larger than this.
   std::uint64_t list_warning_bytes = storage::kObjectBytesMax / 2;
+  // The backup warns if it needs more memory than this for the objects in the store.
+  std::optional<std::uint64_t> memory_warning_bytes{};
   // A backup ends only the pauses of compaction that have its holder. Successive backups to one
   // location should have the same, so that the pause of a killed one does not outlast the next.
   std::uint32_t pause_holder = 0;

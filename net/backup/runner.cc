@@ -116,6 +116,7 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
   return make_backup(cluster, store,
                      {.progress = progress,
                       .keys = backup.keys,
+                      .memory_warning_bytes = backup.memory_warning_bytes,
                       .pause_holder = backup.pause_holder,
                       .scheduled = backup.scheduled,
                       .accepted_losses = backup.accepted_losses,

@@ -64,6 +64,7 @@ struct BackupRunOptions {
   // The first key encrypts the backup. If there is none, the backup is not encrypted.
   std::vector<BackupKey> keys;
   // As in BackupOptions.
+  std::optional<std::uint64_t> memory_warning_bytes{};
   bool scheduled = false;
   std::uint32_t pause_holder = 0;
   std::optional<BackupLosses> accepted_losses{};

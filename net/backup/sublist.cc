@@ -1,6 +1,7 @@
 #include "net/backup/sublist.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <span>
 #include <utility>
 #include <vector>
@@ -41,6 +42,13 @@ std::vector<schema::ObjectName> objects_of(const schema::BundleRecord& record) {
   if (record.has_sidecar()) objects.push_back(record.sidecar());
   if (record.has_copy()) objects.push_back(record.copy());
   return objects;
+}
+
+std::size_t count_ranges(const schema::BundleList& list) {
+  std::size_t count = 0;
+  for (const schema::BundleRecord& record : list.bundles())
+    count += static_cast<std::size_t>(record.shards_size());
+  return count;
 }
 
 BundleShards column_bundle_ranges(std::span<const Entry> batches) {

@@ -32,6 +32,9 @@ inline constexpr std::size_t kSublistBytes = std::size_t{4} << 20;
 // sublist.
 [[nodiscard]] std::vector<schema::ObjectName> objects_of(const schema::BundleRecord& record);
 
+// Returns the number of shard ranges in the entries of `list`.
+[[nodiscard]] std::size_t count_ranges(const schema::BundleList& list);
+
 // Returns the ranges of a bundle of `batches`, with their event times and levels.
 [[nodiscard]] BundleShards column_bundle_ranges(std::span<const Entry> batches);
 

@@ -596,7 +596,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   if (!settings_.options.backup_url.empty()) {
     backups_ = std::make_unique<BackupSchedule>(
         settings_, host_->identity().cluster.text(), reactors_->contexts().size(),
-        cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly));
+        resources_->memory().total, cpu_limiter_->handler_for(CpuLimiter::Kind::kYieldOnly));
   }
   services_ = std::make_unique<ServiceContext>(
       ServiceContext{.router = host_->router(),

@@ -51,12 +51,13 @@ namespace lignum::server {
 class BackupSchedule::Worker {
  public:
   Worker(const Settings& settings, std::string cluster, std::size_t workers,
-         YieldHandlerFactory yield_handler)
+         std::uint64_t memory_bytes, YieldHandlerFactory yield_handler)
       : options_(settings.options),
         retention_is_default_(!settings.sources.contains("backup.retention")),
         rate_is_default_(!settings.sources.contains("backup.rate")),
         cluster_(std::move(cluster)),
         workers_max_(workers),
+        memory_bytes_(memory_bytes),
         yield_handler_(std::move(yield_handler)) {}
 
   struct Node {
@@ -134,6 +135,7 @@ class BackupSchedule::Worker {
   const bool rate_is_default_;
   const std::string cluster_;
   const std::size_t workers_max_;
+  const std::uint64_t memory_bytes_;
   const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
@@ -334,12 +336,16 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
             : 1;
   std::size_t workers = 1;
   while (workers < wanted && memory && memory->grow(net::kBackupWorkerBytes)) ++workers;
+  // What a backup knows about the stored objects is not charged to the pool. A backup that runs out
+  // of memory stays due, and would kill each next leader too, so the warning comes early.
+  const std::uint64_t memory_warning_bytes = memory_bytes_ / 8;
   TRY_ASSIGN(outcome, net::run_live_backup(
                           {.cluster = node.client,
                            .rate = tiers && rate_is_default_ ? 0 : options_.backup_rate.value_or(0),
                            .meter = meter,
                            .stop = interrupted_,
                            .keys = keys.encryption,
+                           .memory_warning_bytes = memory_warning_bytes,
                            .scheduled = true,
                            .workers = workers,
                            .url = options_.backup_url,
@@ -504,8 +510,9 @@ std::vector<NodeProblem> BackupSchedule::Worker::problems() const {
 }
 
 BackupSchedule::BackupSchedule(const Settings& settings, std::string cluster, std::size_t workers,
-                               const YieldHandlerFactory& yield_handler)
-    : worker_(std::make_shared<Worker>(settings, std::move(cluster), workers, yield_handler)),
+                               std::uint64_t memory_bytes, const YieldHandlerFactory& yield_handler)
+    : worker_(std::make_shared<Worker>(settings, std::move(cluster), workers, memory_bytes,
+                                       yield_handler)),
       thread_([worker = worker_] {
         set_thread_name("backup");
         worker->run();

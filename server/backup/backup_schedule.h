@@ -3,6 +3,7 @@
 // Scheduled backups (docs/design/0018-backup.md).
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <thread>
@@ -27,9 +28,9 @@ namespace lignum::server {
 class BackupSchedule {
  public:
   // Starts the thread. `cluster` is the cluster's id as hexadecimal digits. Up to `workers` threads
-  // convert the groups of a tier.
+  // convert the groups of a tier. `memory_bytes` is the effective limits.memory.
   BackupSchedule(const Settings& settings, std::string cluster, std::size_t workers,
-                 const YieldHandlerFactory& yield_handler);
+                 std::uint64_t memory_bytes, const YieldHandlerFactory& yield_handler);
   // Calls stop(), and waits for the thread, unless it hangs in the store for more than a second.
   ~BackupSchedule();
   BackupSchedule(const BackupSchedule&) = delete;

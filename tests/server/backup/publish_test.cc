@@ -342,6 +342,17 @@ TEST_F(PublishTest, ListingExcludesObjectsWrittenAfterStatesWereRead) {
   EXPECT_TRUE(back_up().listed_before.contains(name));
 }
 
+TEST_F(PublishTest, BackupWarnsOfTheMemoryForItsObjects) {
+  const auto warns = ::testing::Contains(HasSubstr("of memory beyond limits.memory"));
+  options.memory_warning_bytes = 50'000;
+  EXPECT_THAT(back_up().warnings, ::testing::Not(warns));
+  for (int i = 100; i < 300; ++i)
+    ASSERT_TRUE(repository().put_file(Part::kData, std::string(61, 'a') + std::to_string(i), "x"));
+  const net::BackupResult made = back_up();
+  EXPECT_TRUE(made.complete());
+  EXPECT_THAT(made.warnings, warns);
+}
+
 TEST_F(PublishTest, UnfinishedBackupIsResumedOnlyUnderItsVersion) {
   append_batches(20);
   interrupt_after_copy();
