@@ -584,6 +584,13 @@ BackupStep<schema::GroupBackup> BackupJob::copy(BackupRepository& own, GroupId g
                     "{} MiB; shorten the retention of its streams, or move shards to other groups",
                     group.value(), list.bytes() >> 20U, storage::kObjectBytesMax >> 20U));
   }
+  const std::size_t ranges = count_ranges(copied.list);
+  if (tier_.publishes() && ranges > options_.ranges_warning) {
+    outcome_.warnings.push_back(fmt::format(
+        "the tier of group {} has {} ranges, and backups and offloading fail once it "
+        "exceeds {}; shorten the retention of its streams, or move shards to other groups",
+        group.value(), ranges, kTierRangesMax));
+  }
   TRY_ASSIGN(state, restart_if_missing(repository_.put_state(copied.state)));
   *backup.mutable_list() = list;
   *backup.mutable_state() = state;

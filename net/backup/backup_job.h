@@ -63,6 +63,8 @@ struct BackupOptions {
   // The operator has chosen this copy of the cluster as the owner of the tier.
   bool claims = false;
   std::size_t sublist_bundles = kSublistBundles;
+  // The backup warns if a group's tier has more ranges than this.
+  std::size_t ranges_warning = kTierRangesMax / 2;
   // Each group rewrites as many bytes of old bundles as it has new ones, but at least this many.
   std::uint64_t rewrite_bytes_min = std::uint64_t{1} << 30;
 };

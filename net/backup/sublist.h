@@ -17,6 +17,8 @@ namespace lignum::net {
 // A sublist is closed at this many bundles, or at this encoded size.
 inline constexpr std::size_t kSublistBundles = 256;
 inline constexpr std::size_t kSublistBytes = std::size_t{4} << 20;
+// A group refuses to publish a list with more ranges than this (TierTable::kRangesMax).
+inline constexpr std::size_t kTierRangesMax = 500'000;
 
 // True if `record` names a sublist, and not a bundle.
 [[nodiscard]] inline bool is_sublist(const schema::BundleRecord& record) {

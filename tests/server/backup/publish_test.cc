@@ -38,6 +38,7 @@
 #include "server/backup/backup_tier_store.h"
 #include "server/group/tier_cache.h"
 #include "server/state/shard/shard_state.h"
+#include "server/state/shard/tier_table.h"
 #include "storage/format/checksums.h"
 #include "storage/format/offset_set.h"
 #include "storage/object/object_store.h"
@@ -348,6 +349,16 @@ TEST_F(PublishTest, BackupWarnsOfTheMemoryForItsObjects) {
   EXPECT_THAT(back_up().warnings, ::testing::Not(warns));
   for (int i = 100; i < 300; ++i)
     ASSERT_TRUE(repository().put_file(Part::kData, std::string(61, 'a') + std::to_string(i), "x"));
+  const net::BackupResult made = back_up();
+  EXPECT_TRUE(made.complete());
+  EXPECT_THAT(made.warnings, warns);
+}
+
+TEST_F(PublishTest, BackupWarnsBeforeTheTierHasTooManyRanges) {
+  static_assert(net::kTierRangesMax == TierTable::kRangesMax);
+  const auto warns = ::testing::Contains(HasSubstr("the tier of group 1 has"));
+  EXPECT_THAT(back_up().warnings, ::testing::Not(warns));
+  options.ranges_warning = net::count_ranges(tier()) - 1;
   const net::BackupResult made = back_up();
   EXPECT_TRUE(made.complete());
   EXPECT_THAT(made.warnings, warns);
