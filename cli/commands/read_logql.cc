@@ -158,6 +158,7 @@ Outcome run_logql(Session& session, const LogqlRead& read) {
   logql::QueryRunner runner(session.client, memory, {.now = read.now, .observe = observe});
   runner.set_missing_shards(read.options.missing_shards);
   TRY_ASSIGN(query, logql::loki_query(session.client, read.text, memory));
+  TRY(logql::require_streams(session.client, query));
   TRY(query.metric ? print_logql_series(session, runner, query, read)
                    : print_logql_lines(session, runner, query, read));
   return finish_read(session, read.options, ExitCode::kOk);

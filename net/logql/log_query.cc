@@ -32,6 +32,7 @@
 #include "storage/query/match_cancellation.h"
 #include "storage/query/query.h"
 #include "storage/text/measure.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::logql {
 
@@ -151,6 +152,11 @@ Result<void> LogQueryParser::read_selector() {
     const auto [label, is_new] = equal.try_emplace(filter.label, filter.text);
     if (!is_new || filter.kind != LabelFilter::Kind::kText || filter.excludes()) {
       label->second.clear();
+    }
+    // As in Loki, an empty value means that the label is missing.
+    if (filter.label == "stream" && filter.kind == LabelFilter::Kind::kText && !filter.excludes() &&
+        !filter.text.empty() && !is_container_output(filter.text)) {
+      found_.lines.required_streams.push_back(filter.text);
     }
     TRY(add(std::move(filter)));
     if (!in_.take(",") && !in_.sees("}")) return in_.refuse("expected ',' or '}'");
@@ -300,6 +306,22 @@ bool LokiQuery::selects(std::string_view stream) const {
   return std::ranges::all_of(stream_conditions, [stream](const StreamCondition& condition) {
     return condition.names(stream) != condition.excludes;
   });
+}
+
+Result<void> LokiQuery::check_streams(std::span<const std::string> readable,
+                                      std::string_view reader) const {
+  for (const std::string& name : required_streams) {
+    if (std::ranges::binary_search(readable, name)) continue;
+    return fail(Errc::kNotFound,
+                fmt::format("stream '{}' does not exist, or {} may not read it; {}", visible(name),
+                            reader, stream_label_advice(name)));
+  }
+  return {};
+}
+
+std::string stream_label_advice(std::string_view name) {
+  return fmt::format(R"(to match a pushed label instead, write | stream="{}" after the selector)",
+                     visible(name));
 }
 
 void LokiQuery::fall_back_to_fields(std::span<const std::string> existing) {

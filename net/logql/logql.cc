@@ -128,6 +128,7 @@ class Parser {
     TRY_ASSIGN(expression, read_expression(0));
     plan_metric(expression);
     LokiQuery query;
+    query.required_streams = std::move(required_streams_);
     query.metric = std::make_shared<const MetricExpression>(std::move(expression));
     return query;
   }
@@ -330,6 +331,8 @@ class Parser {
     }
     TRY(LogQueryParser(in_, aggregation.source).read());
     TRY(check_source(name, aggregation));
+    for (const std::string& stream : aggregation.source.lines.required_streams)
+      required_streams_.push_back(stream);
     TRY(expect(")"));
     TRY_ASSIGN(by, read_grouping());
     if (by && (function == Function::kAbsent || function == Function::kRateCounter)) {
@@ -362,6 +365,8 @@ class Parser {
   LogqlLexer& in_;
   std::size_t operands_ = 0;
   std::size_t depth_ = 0;
+  // Those of the selectors that have been read so far.
+  std::vector<std::string> required_streams_;
 };
 
 }  // namespace

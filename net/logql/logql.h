@@ -56,6 +56,9 @@ struct LokiQuery {
   std::string text = {};
   // A part of the argument of fall_back_to_fields() that has the same effect as all of it.
   std::vector<std::string> named_streams = {};
+  // Each X of a `stream="X"` in a selector, except stdout and stderr. A metric query has those of
+  // all its selectors.
+  std::vector<std::string> required_streams = {};
 
   // True if the stream satisfies all `stream_conditions`.
   [[nodiscard]] bool selects(std::string_view stream) const;
@@ -63,9 +66,18 @@ struct LokiQuery {
   // as a field. A condition that names no existing stream is therefore matched against that field
   // too. `existing` lists the names of the existing streams.
   void fall_back_to_fields(std::span<const std::string> existing);
+  // Fails with kNotFound unless the sorted names in `readable` include all `required_streams`.
+  // Otherwise a misspelled, deleted or forbidden stream would look like a quiet one. Rules, logctl
+  // and the console call this; other clients of Loki's API expect an empty result. `reader` is a
+  // subject for the message, such as "you".
+  [[nodiscard]] Result<void> check_streams(std::span<const std::string> readable,
+                                           std::string_view reader) const;
   // Returns false if the line does not belong to the result.
   [[nodiscard]] bool run_stages(LokiRow& row) const { return logql::run_stages(stages, row); }
 };
+
+// Ends an error about one of LokiQuery::required_streams, for a user who has meant a pushed label.
+[[nodiscard]] std::string stream_label_advice(std::string_view name);
 
 // Parses a query. Fails with kInvalidArgument, naming the position, on invalid or unsupported
 // syntax. The query is charged to `memory` until the request ends; fails like MemoryMeter::add().

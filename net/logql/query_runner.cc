@@ -103,6 +103,13 @@ Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& q
   return names;
 }
 
+Result<void> require_streams(Client& client, const LokiQuery& query) {
+  if (query.required_streams.empty()) return {};
+  TRY_ASSIGN(names, readable_streams(client));
+  std::ranges::sort(names);
+  return query.check_streams(names, "you");
+}
+
 std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,
                                   net::MemoryMeter& memory) {
   LokiRow row{.line = {reinterpret_cast<const char*>(record.value.data()), record.value.size()},

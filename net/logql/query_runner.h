@@ -67,6 +67,9 @@ struct LokiRange {
 // Returns those of them that a query selects.
 [[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
 
+// Applies LokiQuery::check_streams() to the streams that the user may read.
+[[nodiscard]] Result<void> require_streams(Client& client, const LokiQuery& query);
+
 // Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
 // refused a charge.
 [[nodiscard]] std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& record,

@@ -195,6 +195,7 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
 
 Result<RulePlan::Source> resolve_lines(logql::LokiQuery lines,
                                        std::span<const std::string> readable) {
+  TRY(lines.check_streams(readable, "the rule's owner"));
   lines.fall_back_to_fields(readable);
   std::vector<std::string> streams;
   for (const std::string& name : readable) {

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "net/logql/logql.h"
 #include "net/proto/alert_log.pb.h"
 #include "net/proto/alerts.pb.h"
 #include "net/proto/rules.pb.h"
@@ -272,6 +273,23 @@ class RuleRequest {
                             owner, owned));
   }
 
+  // The streams of a LogQL rule are known only from its plan. Like those that check_owner() sees,
+  // they need not exist yet.
+  [[nodiscard]] Result<void> check_selected_streams(const std::string& owner,
+                                                    const RulePlan& plan) const {
+    const auto user = users_->find(owner);
+    if (user == users_->end() || !plan.query().logql()) return {};
+    for (const RulePlan::Selector& selector : plan.selectors()) {
+      for (const std::string& stream : selector.aggregation->source.lines.required_streams) {
+        if (!check_stream_name(stream) || user->second.may(Permission::kRead, stream)) continue;
+        return fail(Errc::kPermissionDenied,
+                    fmt::format("the rule's owner '{}' may not read {}; {}", owner, stream,
+                                logql::stream_label_advice(stream)));
+      }
+    }
+    return {};
+  }
+
   [[nodiscard]] Result<void> check_rule_viewers(const schema::AlertRule& rule,
                                                 const schema::AlertRule* before) const {
     if (rule.viewers().empty()) return {};
@@ -359,7 +377,8 @@ class RuleRequest {
       rule = std::move(transferred);
     }
     // A rule that is failing can still be muted and paused.
-    if (reads_other || rule.owner() != before->owner()) TRY(check_owner(rule));
+    const bool changes_access = reads_other || rule.owner() != before->owner();
+    if (changes_access) TRY(check_owner(rule));
     if (request_.metric() && query::label_name(name_) != name_) {
       return fail(Errc::kInvalidArgument,
                   "the name of a metric has only letters, digits and '_', and no digit first");
@@ -367,7 +386,7 @@ class RuleRequest {
     TRY(check_feature_level(rule));
     TRY(check_rule(rule, *rules_));
     TRY(check_may_store(rule, before));
-    if (before == nullptr ||
+    if (before == nullptr || (changes_access && rule.query().logql()) ||
         before->query().SerializeAsString() != rule.query().SerializeAsString()) {
       // The owner pays for the time, but the request does not wait for its quota. It would hold one
       // of the threads that an administrator needs to delete rules.
@@ -375,6 +394,7 @@ class RuleRequest {
       TRY_ASSIGN(plan, RulePlan::compile(rule.query(), owner.memory()));
       TRY(deps_.node.metadata.require_feature_level(plan->feature_level(),
                                                     "the syntax of this query"));
+      if (changes_access) TRY(check_selected_streams(rule.owner(), *plan));
     }
     return std::move(rule);
   }

@@ -5,6 +5,7 @@
 #include <chrono>
 #include <string>
 
+#include "net/logql/logql.h"
 #include "net/logql/metric_expr.h"  // IWYU pragma: keep
 #include "net/logql/query_runner.h"
 #include "raft/base/error.h"
@@ -21,6 +22,16 @@ namespace lignum::server::http {
 
 namespace {
 
+// Loki answers a selector that matches nothing with an empty result, and dashboards rely on that.
+// The console sends the header to get the error of `logctl read` instead.
+Result<logql::LokiQuery> requested_logql(const HandlerContext& backend, const Request& request) {
+  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
+                                      backend.memory));
+  if (request.header("x-lignum-require-streams") == "true")
+    TRY(logql::require_streams(backend.client, query));
+  return query;
+}
+
 // Clients send the parameters of both kinds of query. As in Loki, limit, direction and interval
 // apply only to lines, and step only to metrics; all of them have to be valid.
 
@@ -31,8 +42,7 @@ Result<std::string> instant_query(const HandlerContext& backend, LokiReader& rea
   TRY_ASSIGN(time, loki_time(request, "time"));
   TRY(loki_count(request, "limit"));
   TRY(loki_is_backward(request));
-  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
-                                      backend.memory));
+  TRY_ASSIGN(query, requested_logql(backend, request));
   if (!query.metric) {
     return fail(Errc::kInvalidArgument,
                 "an instant query must be a metric query; use /loki/api/v1/query_range for lines");
@@ -54,8 +64,7 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   TRY_ASSIGN(interval, loki_duration(request, "interval"));
   TRY_ASSIGN(backward, loki_is_backward(request));
   TRY(loki_count(request, "limit"));
-  TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
-                                      backend.memory));
+  TRY_ASSIGN(query, requested_logql(backend, request));
   if (query.metric) {
     const logql::LokiRange points{.start = wall_time(range.start / 1000),
                                   .end = wall_time(range.end / 1000)};

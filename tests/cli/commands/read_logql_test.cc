@@ -67,6 +67,12 @@ TEST_F(ReadLogqlTest, UnreadableStreamIsLeftOut) {
   EXPECT_EQ(print({"read", kLineCount, "-o", "cat"}), "web\t2\n");
 }
 
+TEST_F(ReadLogqlTest, SelectorThatNamesNoReadableStreamIsAnError) {
+  client_.streams.at("jobs").description.unreadable = true;
+  EXPECT_THAT(print({"read", R"({stream="jobs"})"}), HasSubstr("or you may not read it"));
+  EXPECT_THAT(print({"read", R"(rate({stream="wbe"}[1m]))"}), HasSubstr(R"(| stream="wbe")"));
+}
+
 TEST_F(ReadLogqlTest, UnreadableRecordsFailTheQueryWithoutSkipGaps) {
   client_.gaps.push_back(
       {.stream = "web", .from = Offset(7), .to = Offset(9), .reason = Errc::kCorrupt});

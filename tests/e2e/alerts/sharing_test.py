@@ -158,6 +158,23 @@ class TestTeam:
             assert (rule["owner"], bool(rule[name])) == ("boss", True)
             node.logctl("alerts", "rm", name, "--yes")
 
+    def test_logql_rule_needs_the_stream_that_its_selector_names(self, node):
+        node.add_user("outsider", "--read", "rota")
+        for stream in "rota", "ledger":
+            append(node, stream, {"msg": "x"})
+        add = ("alerts", "add", "ledger", "--every", "1s", "--logql")
+        named = 'sum(rate({stream="ledger"}[5s])) > 9'
+        denial = "'outsider' may not read ledger; to match a pushed label"
+        refused(node, 4, denial, *add, named, "--owner", "outsider")
+        node.logctl(*add, named)
+        refused(node, 4, denial, "alerts", "set", "ledger", "--owner", "outsider")
+        node.logctl("alerts", "set", "ledger", "--logql", named.replace("ledger", "legder"))
+        wait_until(lambda: "'legder' does not exist" in str(status_of(node, "ledger")), "it fails")
+        node.logctl("alerts", "set", "ledger", "--owner", "outsider",
+                    "--logql", 'sum(rate({} | stream="ledger" [5s])) > 9')
+        wait_until(lambda: status_of(node, "ledger")["state"] == "ok", "the label filter works")
+        node.logctl("alerts", "rm", "ledger", "--yes")
+
     def test_transferred_rule_equals_one_that_its_new_owner_has_created(self, node, cluster,
                                                                         receiver):
         old_key = node.add_user("giver").key

@@ -42,8 +42,17 @@ def test_lines_follow_the_range_the_limit_and_the_direction(node, reader):
 def test_permissions_of_the_login_apply(node, reader):
     for query in '{stream="secret"}', 'count_over_time({stream="secret"}[1h])':
         assert node.logctl("read", query) != ""
-        assert node.logctl("read", query, login=reader) == ""
+        assert "may not read it" in node.logctl_error("read", query, login=reader, code=3)
+        loki = Loki(node, {"Authorization": f"Bearer {reader.key}"})
+        assert loki.get("query_range", query=query)["data"]["result"] == []
     node.logctl_error("read", ERRORS, login=[], code=4)
+
+
+def test_error_for_a_pushed_stream_label_shows_a_query_that_works(node):
+    Loki(node, {"Authorization": f"Bearer {node.add_user('pusher', '--admin').key}"}).push(
+        {"app": "bank", "stream": "audit"}, [(START * 10**9, "paid")])
+    assert '| stream="audit"' in node.logctl_error("read", '{stream="audit"}', code=3)
+    assert node.logctl("read", '{} | stream="audit"', "-o", "cat").split() == ["paid"]
 
 
 def test_metric_query_has_the_points_of_the_loki_api(node, reader):

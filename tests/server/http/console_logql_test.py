@@ -43,6 +43,10 @@ class TestLogql:
         page.expect_texts(LINES, ["/mail"])
         page.expect("document.getElementById('filter').value", ERRORS)
 
+    def test_misspelled_stream_is_an_error(self, page):
+        page.show(link('{stream="wbe"}'))
+        page.expect_text("stream 'wbe' does not exist")
+
     def test_metric_query_is_plotted(self, page):
         page.show("#streams=web")
         enter(page, 'sum by (stream) (count_over_time({app="shop"}[1h]))')
@@ -68,7 +72,8 @@ class TestLogql:
 
     def test_only_what_cannot_be_native_is_taken_for_logql(self, page):
         logql = ['{stream="web"}', '{a="b"}|="x"', '{a=~"b"} != "x"', '{a="b"} | json | n > 1',
-                 '{a=`b`} | pattern "<x>"', 'quantile_over_time(0.9, {a="b"} | unwrap n [1m])']
+                 '{a=`b`} | pattern "<x>"', 'quantile_over_time(0.9, {a="b"} | unwrap n [1m])',
+                 '{} | stream="audit"']
         native = ['{a="b"}', '{a="b"} | json | top 10 c', '{stream="stderr"}', '{"id":7}',
                   '{a="b"} get|set', '{a="b"} || c', '"rate({a})"', 'rate limit', '{a="|="} x']
         page.show("#streams=web")

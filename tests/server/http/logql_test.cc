@@ -427,6 +427,19 @@ TEST(Logql, UnknownStreamNameFallsBackToField) {
   EXPECT_TRUE(query.selects("new") && query.streams.empty() && query.run_stages(row));
 }
 
+TEST(Logql, OnlyEqualityInASelectorRequiresAStream) {
+  const std::vector<std::string> readable = {"app", "web"};
+  for (const char* const logql :
+       {R"({stream="app"})", R"({stream="stderr"})", R"({stream=""})", R"({stream!="db"})",
+        R"({stream=~"db"})", R"({} | stream="db")", R"({stream="app"} | stream="db")"}) {
+    EXPECT_TRUE(read(logql).check_streams(readable, "you")) << logql;
+  }
+  for (const char* const logql : {R"({a="b", stream="db"})", R"({stream=~".+", stream=="db"})",
+                                  R"(rate({stream="app"}[1m]) / sum(rate({stream="db"}[1m])))"}) {
+    EXPECT_FALSE(read(logql).check_streams(readable, "you")) << logql;
+  }
+}
+
 TEST(Logql, RejectsInvalidQueriesWithSpecificErrors) {
   std::string many_filters = "{}";
   for (int i = 0; i < 65; ++i) many_filters += " != `a`";

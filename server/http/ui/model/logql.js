@@ -10,7 +10,7 @@ import {isPartial} from './state.js';
 const kLinesMax = 1000; // the user is told if there are more
 
 // These match masked text, in which a quoted string consists of '_'.
-const kSelector = /^[\s(]*\{\s*[\w.-]+\s*(?:=~?|![=~])\s*_[^{}]*\}\s*/;
+const kSelector = /^[\s(]*\{\s*(?:[\w.-]+\s*(?:=~?|![=~])\s*_[^{}]*)?\}\s*/;
 const kRangeFunction = /\b(?:\w+_over_time|(?:bytes_)?rate|rate_counter)\s*\([^{]*\{/;
 
 export const mayBeLogql = text => [kSelector, kRangeFunction].some(re => re.test(masked(text)));
@@ -75,7 +75,8 @@ function tableOfSeries(series, step) {
 export async function readLogql(query, {from, to, step}, signal) {
   const range = {start: isoTime(from), end: isoTime(to), step: step / second};
   const path = `loki/api/v1/query_range${queryOf({query, ...range, limit: kLinesMax + 1})}`;
-  const response = await get(path, signal, {'X-Lignum-Partial': isPartial()}).catch(error => {
+  const headers = {'X-Lignum-Partial': isPartial(), 'X-Lignum-Require-Streams': true};
+  const response = await get(path, signal, headers).catch(error => {
     throw noteOutage(error);
   });
   const {data, warnings = []} = await response.json();
