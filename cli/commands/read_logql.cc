@@ -28,6 +28,7 @@
 #include "net/logql/labels.h"
 #include "net/logql/logql.h"
 #include "net/logql/metric_evaluation.h"
+#include "net/logql/metric_expr.h"
 #include "net/logql/metric_query.h"
 #include "net/logql/query_runner.h"
 #include "net/logql/stages.h"
@@ -164,8 +165,18 @@ Outcome run_logql(Session& session, const LogqlRead& read) {
   return finish_read(session, read.options, ExitCode::kOk);
 }
 
+// Returns Duration::max() if the expression reads no lines.
+Duration shortest_range(const logql::MetricExpression& expression) {
+  const auto* const aggregation = std::get_if<logql::RangeAggregation>(&expression.node);
+  Duration shortest = aggregation == nullptr ? Duration::max() : aggregation->source.range;
+  for (const logql::MetricExpression& operand : expression.operands)
+    shortest = std::min(shortest, shortest_range(operand));
+  return shortest;
+}
+
 // Sets the range and the step. A metric query without a start has a single point, at the end.
-Result<void> set_metric_range(const std::optional<std::string>& step, LogqlRead& read) {
+Result<void> set_metric_range(const logql::MetricExpression& expression,
+                              const std::optional<std::string>& step, LogqlRead& read) {
   if (!read.options.event_until) read.range.end = read.now;
   if (!read.options.event_since) {
     if (step) return fail(Errc::kInvalidArgument, "--step needs a range; add --since");
@@ -174,11 +185,17 @@ Result<void> set_metric_range(const std::optional<std::string>& step, LogqlRead&
   }
   if (read.range.start > read.range.end)
     return fail(Errc::kInvalidArgument, "the start time is in the future; add --until");
-  read.step = logql::default_step(read.range.end - read.range.start);
-  if (!step) return {};
-  TRY_ASSIGN(given, flag_value("--step", parse_duration(*step)));
-  if (given < kMillisecond) return fail(Errc::kInvalidArgument, "--step must be at least 1ms");
-  read.step = given;
+  const Duration length = read.range.end - read.range.start;
+  // With a step that is longer than a range, no point would see the records between two ranges.
+  read.step = std::min(logql::default_step(length), shortest_range(expression));
+  if (step) {
+    TRY_ASSIGN(given, flag_value("--step", parse_duration(*step)));
+    if (given < kMillisecond) return fail(Errc::kInvalidArgument, "--step must be at least 1ms");
+    read.step = given;
+  }
+  // The last point must be at the end, or it would miss the newest records. A point after the end
+  // would have an incomplete range, and so too low a rate.
+  read.range.start += length % *read.step;
   return {};
 }
 
@@ -206,7 +223,7 @@ Result<Action> prepare_logql(const CLI::App& parsed, ReadArguments arguments,
       .end = std::clamp(options.event_until.value_or(latest), earliest, latest)};
   LogqlRead read{
       .text = std::move(text), .options = std::move(options), .range = range, .now = now};
-  if (query.metric) TRY(set_metric_range(step, read));
+  if (query.metric) TRY(set_metric_range(*query.metric, step, read));
   return with_client(run_logql, std::move(read));
 }
 

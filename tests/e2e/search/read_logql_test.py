@@ -70,3 +70,11 @@ def test_metric_query_has_the_points_of_the_loki_api(node, reader):
 def test_metric_query_without_a_start_has_one_point(node, reader):
     assert node.logctl_json("read", COUNTS, "-U", f"@{START + 120}", login=reader) == \
         [{"status": "200", "_value": 1}, {"status": "502", "_value": 1}]
+
+
+@pytest.mark.parametrize("window, flags", [("1m", ["-S", f"@{START - 86400}"]),
+                                           ("2m", ["-S", f"@{START}", "--step", "2m"])])
+def test_points_of_a_metric_query_see_every_record(node, window, flags):
+    query = f'sum(count_over_time({{stream="web"}}[{window}]))'
+    rows = node.logctl_json("read", query, *flags, "-U", f"@{START + 330}")
+    assert sum(row["_value"] for row in rows) == len(LINES)
