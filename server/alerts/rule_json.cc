@@ -92,6 +92,23 @@ Result<void> read_texts(const json::value& value, TextList& out) {
   return {};
 }
 
+// The range of a LogQL query, such as [5m], would make it pass for a pattern. This is not checked
+// by RulePlan, so that a stored rule keeps running on its other patterns.
+Result<void> read_rule_streams(const json::value& value, Query& query) {
+  TRY(read_texts(value, *query.mutable_streams()));
+  const auto is_allowed = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           std::string_view("._-*?[]!^:\\").contains(c);
+  };
+  for (const std::string& name : query.streams()) {
+    if (std::ranges::all_of(name, is_allowed)) continue;
+    return fail(Errc::kInvalidArgument,
+                fmt::format("expected names or patterns of streams, such as shop-*{}",
+                            query.metric() ? "" : "; pass a LogQL query with --logql"));
+  }
+  return {};
+}
+
 // Null is 0, and "forever" is -1.
 Result<std::int64_t> milliseconds_in(const json::value& value, std::string_view member) {
   if (value.is_null()) return 0;
@@ -183,7 +200,7 @@ Result<void> read_text_member(std::string_view member, const json::value& value,
 Result<void> read_member(std::string_view member, const json::value& value, WallTime now,
                          schema::AlertRule& rule) {
   Query& query = *rule.mutable_query();
-  if (member == "streams") return read_texts(value, *query.mutable_streams());
+  if (member == "streams") return read_rule_streams(value, query);
   if (member == "notify") return read_texts(value, *rule.mutable_receivers());
   if (member == "viewers") return read_texts(value, *rule.mutable_viewers());
   if (member == "labels") return read_templates(value, false, *rule.mutable_labels());

@@ -72,6 +72,9 @@ class TestRules:
             [firing["from"], firing["to"]]
         assert node.logctl_json("alerts", "test", "errors", "--above", "2")[0]["firing"] == []
 
+    def test_logql_query_is_not_taken_for_a_pattern(self, node):
+        refused(node, 2, "with --logql", "alerts", "add", "q", 'sum(rate({app="a"}[5m])) > 0')
+
     def test_backlog_is_counted_as_late_and_does_not_fire(self, node):
         append(node, "agent", {"msg": "started"})
         node.logctl("alerts", "add", "backlog", "agent", "failed", "--every", "1s",
