@@ -164,7 +164,8 @@ class RangeSummary final : public Summary {
 };
 
 Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
-                                              std::span<const std::string> readable) {
+                                              std::span<const std::string> readable,
+                                              std::string_view reader) {
   std::vector<std::string> streams;
   std::vector<std::string> patterns;
   for (const std::string& name : query.streams()) {
@@ -173,9 +174,8 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
     } else if (std::ranges::binary_search(readable, name)) {
       streams.push_back(name);
     } else {
-      return fail(
-          Errc::kNotFound,
-          fmt::format("stream '{}' does not exist, or the rule's owner may not read it", name));
+      return fail(Errc::kNotFound,
+                  fmt::format("stream '{}' does not exist, or {} may not read it", name, reader));
     }
   }
   // A name is copied once, however many patterns match it.
@@ -184,9 +184,8 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
     if (std::ranges::any_of(patterns, matches)) streams.push_back(name);
   }
   if (streams.empty()) {
-    return fail(Errc::kNotFound,
-                fmt::format("no stream that the rule's owner may read matches '{}'",
-                            fmt::join(query.streams(), ",")));
+    return fail(Errc::kNotFound, fmt::format("no stream that {} may read matches '{}'", reader,
+                                             fmt::join(query.streams(), ",")));
   }
   std::ranges::sort(streams);
   streams.erase(std::ranges::unique(streams).begin(), streams.end());
@@ -194,8 +193,9 @@ Result<std::vector<std::string>> select_named(const schema::AlertQuery& query,
 }
 
 Result<RulePlan::Source> resolve_lines(logql::LokiQuery lines,
-                                       std::span<const std::string> readable) {
-  TRY(lines.check_streams(readable, "the rule's owner"));
+                                       std::span<const std::string> readable,
+                                       std::string_view reader) {
+  TRY(lines.check_streams(readable, reader));
   lines.fall_back_to_fields(readable);
   std::vector<std::string> streams;
   for (const std::string& name : readable) {
@@ -205,7 +205,8 @@ Result<RulePlan::Source> resolve_lines(logql::LokiQuery lines,
     if (is_named && lines.selects(name)) streams.push_back(name);
   }
   if (streams.empty()) {
-    return fail(Errc::kNotFound, "no stream that the rule's owner may read matches the selector");
+    return fail(Errc::kNotFound,
+                fmt::format("no stream that {} may read matches the selector", reader));
   }
   TRY_ASSIGN(filter, query::Query::parse(lines.query));
   return RulePlan::Source{
@@ -247,8 +248,9 @@ RowSample sample_of(const ReadRecord& row, const query::Columns& columns) {
 }
 
 Result<RulePlan::Source> resolve_named(const schema::AlertQuery& query, const query::Query& filter,
-                                       std::span<const std::string> readable) {
-  TRY_ASSIGN(streams, select_named(query, readable));
+                                       std::span<const std::string> readable,
+                                       std::string_view reader) {
+  TRY_ASSIGN(streams, select_named(query, readable, reader));
   return RulePlan::Source{.streams = std::move(streams), .filter = filter};
 }
 
@@ -515,13 +517,14 @@ bool RulePlan::is_settled(const Samples& active) const {
 }
 
 Result<std::vector<RulePlan::Source>> RulePlan::resolve(std::span<const std::string> readable,
-                                                        net::Grant& memory,
-                                                        const Check& check) const {
+                                                        net::Grant& memory, const Check& check,
+                                                        std::string_view reader) const {
   query::MatchGuard guard([&check] { return check(); });
   std::vector<Source> sources;
   for (const Selector& selector : selectors_) {
-    Result<Source> source = pipeline_ ? resolve_named(query_, pipeline_->filter(), readable)
-                                      : resolve_lines(selector.aggregation->source.lines, readable);
+    Result<Source> source =
+        pipeline_ ? resolve_named(query_, pipeline_->filter(), readable, reader)
+                  : resolve_lines(selector.aggregation->source.lines, readable, reader);
     // This comes first, because no stream matches once the guard has failed.
     TRY(guard.status());
     if (!source) return std::unexpected(source.error());

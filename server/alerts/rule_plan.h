@@ -174,9 +174,10 @@ class RulePlan {
   // Returns one source for each selector. `readable` has the sorted names of the streams that the
   // rule may read; patterns select no internal ones. Fails with kNotFound if a named stream is not
   // among them, or if none matches. `memory` is enlarged to cover the result. The thread must not
-  // have a MatchGuard.
-  [[nodiscard]] Result<std::vector<Source>> resolve(std::span<const std::string> readable,
-                                                    net::Grant& memory, const Check& check) const;
+  // have a MatchGuard. In errors, `reader` names the user whose streams are in `readable`.
+  [[nodiscard]] Result<std::vector<Source>> resolve(
+      std::span<const std::string> readable, net::Grant& memory, const Check& check,
+      std::string_view reader = "the rule's owner") const;
   // Returns an empty summary. `lines` may be null if it only merges. `scratch` is charged for the
   // labels of one LogQL line, which can be far larger than the line. Both must outlive the summary.
   [[nodiscard]] std::unique_ptr<Summary> summary(std::size_t selector,

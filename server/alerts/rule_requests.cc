@@ -504,7 +504,7 @@ class RuleRequest {
     TRY_ASSIGN(plan, RulePlan::compile(changed.rule.query(), owner.memory()));
     TRY_ASSIGN(readable, owner.readable_streams());
     net::Grant source_memory = owner.memory();
-    TRY_ASSIGN(sources, plan->resolve(readable, source_memory, pace));
+    TRY_ASSIGN(sources, plan->resolve(readable, source_memory, pace, "you"));
     const std::vector<std::string> streams = streams_of(sources);
     TRY_ASSIGN(options, backtest_range(plan, streams));
     options.check = pace;

@@ -169,7 +169,9 @@ class TestTeam:
         node.logctl(*add, named)
         refused(node, 4, denial, "alerts", "set", "ledger", "--owner", "outsider")
         node.logctl("alerts", "set", "ledger", "--logql", named.replace("ledger", "legder"))
-        wait_until(lambda: "'legder' does not exist" in str(status_of(node, "ledger")), "it fails")
+        refused(node, 3, "or you may not read it", "alerts", "test", "ledger")
+        reason = "'legder' does not exist"
+        wait_until(lambda: reason in (status_of(node, "ledger").get("error") or ""), "it fails")
         node.logctl("alerts", "set", "ledger", "--owner", "outsider",
                     "--logql", 'sum(rate({} | stream="ledger" [5s])) > 9')
         wait_until(lambda: status_of(node, "ledger")["state"] == "ok", "the label filter works")
