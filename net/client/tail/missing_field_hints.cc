@@ -210,7 +210,9 @@ std::optional<std::string> search_hint(Client& client, const TailOptions& where,
                                        std::vector<query::QueriedField> requested) {
   if (requested.empty()) return std::nullopt;
   const auto several = std::ranges::find_if(requested, [](const query::QueriedField& field) {
-    return !field.excluded && field.value.contains(',');
+    // In `status=500, path=/`, the comma is meant to separate two conditions.
+    return !field.excluded && field.value.contains(',') && !field.value.contains(", ") &&
+           !field.value.ends_with(',');
   });
   std::optional<std::string> hint;
   if (several != requested.end()) {

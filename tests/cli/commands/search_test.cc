@@ -149,6 +149,7 @@ TEST_F(SearchTest, UnknownFieldNamesProduceHint) {
     EXPECT_EQ(hint({command, "app", "hots!=web1"}), kText) << "although everything matches";
     EXPECT_EQ(hint({command, "app", "region:uk,de"}),
               "to match several values, write region=uk region=de\n");
+    EXPECT_EQ(hint({command, "app", "--query", "region=uk, host=web1"}), "");
     for (const std::string query : {"host=web2", "host!=web1", "host=web1", "-user:*", "missing"}) {
       EXPECT_EQ(hint({command, "app", "--query", query}), "") << query;
     }
