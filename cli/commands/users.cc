@@ -675,7 +675,9 @@ Result<UsersSetOptions> changes_of(const UserArguments& arguments, UserSettings 
   UsersSetOptions options{.user = arguments.user, .settings = std::move(settings), .revoked = {}};
   for (const std::string& text : arguments.revoked) {
     TRY_ASSIGN(rule, parse_rule(text));
-    options.revoked.push_back(std::move(rule));
+    add_rules(rule.permission, {rule.names}, options.revoked);
+    // "admin" has no names.
+    if (rule.names.empty()) options.revoked.push_back(std::move(rule));
   }
   const bool changes = !options.settings.rules.empty() || !options.revoked.empty() ||
                        options.settings.write_rate || options.settings.read_rate ||

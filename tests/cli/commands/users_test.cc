@@ -104,6 +104,8 @@ TEST_F(Users, SetChangesIndividualRules) {
       refusal({"set", "shop", "--revoke", "write app"}),
       HasSubstr("has no permission 'write app'; nothing was changed. It has: read app, web"));
   EXPECT_THAT(refusal({"set", "shp", "--admin"}), HasSubstr("did you mean 'shop'?"));
+  ASSERT_TRUE(run({"set", "shop", "--revoke", "read app,web"}).outcome);
+  EXPECT_TRUE(client_.users.at("shop").rules.empty());
 }
 
 TEST_F(Users, AddWarnsAboutMissingStreams) {
