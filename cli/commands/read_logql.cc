@@ -202,6 +202,7 @@ Result<void> set_metric_range(const logql::MetricExpression& expression,
 }  // namespace
 
 bool looks_like_logql(std::string_view text) {
+  if (text.starts_with("vector(")) return true;
   // In a native query, a brace can also be part of a value, or begin a JSON object.
   const std::size_t first = text.find_first_of("{=:\"");
   return first != std::string_view::npos && text[first] == '{' &&

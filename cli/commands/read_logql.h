@@ -21,8 +21,8 @@ class App;
 
 namespace lignum::cli {
 
-// Returns true if the text begins like a LogQL query: with a selector, or with functions around
-// one. It need not be valid.
+// Returns true if the text begins like a LogQL query: with a selector, with functions around
+// one, or with vector(). It need not be valid.
 [[nodiscard]] bool looks_like_logql(std::string_view text);
 
 // Validates `read` with a LogQL query as its only positional argument. `parsed` is the command, and

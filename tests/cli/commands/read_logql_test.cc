@@ -58,6 +58,7 @@ TEST_F(ReadLogqlTest, LogQueryPrintsTheLinesThatItsStagesProduce) {
 
 TEST_F(ReadLogqlTest, MetricQueryPrintsATable) {
   EXPECT_EQ(print({"read", kLineCount, "-o", "cat"}), "jobs\t1\nweb\t2\n");
+  EXPECT_EQ(print({"read", "vector(1)", "-o", "cat"}), "1\n");
   EXPECT_EQ(print({"read", "sum(count_over_time({}[30000d])) / 0", "-o", "json"}),
             "{\"_value\":null}\n");
 }
