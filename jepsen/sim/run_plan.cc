@@ -500,7 +500,8 @@ void draw_fitness(std::uint64_t seed, RunPlan& plan) {
 
 // Every group of every node confirms the cluster metadata periodically, and these reads can arrive
 // together each time. A limit without room for all of them would refuse the same ones forever. A
-// real node has room for 4,096. Bursts of clients still reach this limit.
+// real leader has room for 4,096, and each node uses at most 64. Bursts of clients still reach this
+// limit.
 void allow_periodic_reads(std::uint64_t seed, RunPlan& plan) {
   if (seed < kFirstSoakSeed) return;
   std::size_t& reads_max = plan.node.raft.reads_max;

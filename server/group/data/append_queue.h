@@ -29,7 +29,7 @@ namespace lignum::server {
 // keep their order. The queue has no limit of its own, because every batch holds a reservation in
 // the node's bounded memory pool.
 //
-// Owned by a DataGroup; called on its reactor. It never calls a reply, because a reply may append
+// Owned by an Appender; called on its reactor. It never calls a reply, because a reply may append
 // again.
 class AppendQueue {
  public:
