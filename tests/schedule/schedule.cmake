@@ -42,7 +42,7 @@ set_tests_properties(
   large_search operations_FollowAfterLoss operations_Membership peers pipelines search_progress
   sso_Expiry sso_People sso_Programs syslog.Outages syslog.Rsyslog syslog.SyslogNg units upgrade
   receivers_LikeAlertmanager receivers_Places scale wide_read
-  sso_keycloak sso_provider append_cost demo_keep
+  http_console_logql sso_keycloak sso_provider append_cost demo_keep
   planned_restart_Haproxy planned_restart_several_threads_Haproxy
   PROPERTIES LABELS slow)
 
