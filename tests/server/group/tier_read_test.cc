@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <expected>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -271,6 +272,80 @@ TEST_F(TierReadTest, AbandonedBundleDoesNotKeepOutItsSublist) {
   tier->new_cache(tier->cache->stats().bytes * 2);
   abandon(0, "ada");
   EXPECT_TRUE(has_batch(read(0, {.account = "ada"}), 0));
+}
+
+// Returns empty objects, so that only their lists determine their sizes.
+class EmptyTierStore final : public TierStore {
+ public:
+  Result<TierObject> load(GroupId /*group*/, const TierObjectRef& /*object*/) override {
+    return TierObject{};
+  }
+  Result<void> check(GroupId /*group*/, const schema::BundleRecord& /*sublist*/) override {
+    return {};
+  }
+};
+
+// The cache has room for six bundles, and an account's share for three. The clock stands still, so
+// no grace period ends.
+class TierShareTest : public TierReadTest {
+ protected:
+  void SetUp() override {
+    TierReadTest::SetUp();
+    tier->cache =
+        std::make_shared<TierCache>(std::make_unique<EmptyTierStore>(), tier->memory, 6400);
+    node->host().resources().tier_cache = tier->cache;
+  }
+  static TierObjectRef object(TierObjectKind kind, const std::string& name, std::uint32_t bytes) {
+    auto record = std::make_shared<schema::BundleRecord>();
+    record->mutable_object()->set_sha256(name);
+    record->mutable_object()->set_bytes(bytes);
+    return {.kind = kind, .record = std::move(record)};
+  }
+  static TierObjectRef bundle(int number) {
+    return object(TierObjectKind::kBundle, "bundle " + std::to_string(number), 1000);
+  }
+  // It takes 900 bytes, and so does not fit into a full share.
+  static TierObjectRef sublist(int number) {
+    return object(TierObjectKind::kSublist, "sublist " + std::to_string(number), 300);
+  }
+  // Returns null if there is no room, or if the reader gives up first.
+  TierObjectPtr load(TierObjectRef wanted, TierWait wait) {
+    const auto result = std::make_shared<TierObjectPtr>();
+    tier->group().store().tier().load(std::move(wanted), std::move(wait), [result](auto loaded) {
+      *result = loaded.value_or(nullptr);
+    });
+    node->world.run();
+    return *result;
+  }
+  void give_up(int number, const char* account) {
+    load(bundle(number), {.account = account, .deadline = MonotonicTime()});
+  }
+  void expect_room_for_three_bundles(const char* account) {
+    std::vector<TierObjectPtr> held;
+    for (int i = 0; i < 3; ++i) held.push_back(load(bundle(1000 + i), {.account = account}));
+    EXPECT_THAT(held, ::testing::Each(::testing::NotNull()));
+  }
+};
+
+TEST_F(TierShareTest, AlternatingSublistsAndAbandonedBundlesDoesNotEnlargeAShare) {
+  for (int i = 0; i < 20; ++i) {
+    give_up(i, "eve");
+    ASSERT_NE(load(sublist(i), {.account = "eve"}), nullptr) << i;
+    // Asking for a released bundle again must not protect it again.
+    if (i >= 10) give_up(i - 2, "eve");
+  }
+  for (int i = 20; i < 26; ++i) give_up(i, "eve");
+  expect_room_for_three_bundles("ada");
+}
+
+TEST_F(TierShareTest, SublistReleasesOnlyTheBundlesOfItsOwnAccount) {
+  for (int i = 0; i < 3; ++i) give_up(i, "ada");
+  give_up(3, "eve");
+  ASSERT_NE(load(sublist(0), {.account = "eve"}), nullptr);
+  expect_room_for_three_bundles("eve");
+  const std::uint64_t downloads = tier->cache->stats().downloads;
+  for (int i = 0; i < 3; ++i) EXPECT_NE(load(bundle(i), {.account = "ada"}), nullptr) << i;
+  EXPECT_EQ(tier->cache->stats().downloads, downloads);
 }
 
 TEST_F(TierReadTest, LookupByTimeIsNeverAheadAndCatchesUp) {
