@@ -314,7 +314,7 @@ of _URL_ if that is not set. The nodes of the new cluster need this location as 
 
 *--skip-offloaded*
 	Leave out the offloaded records, and write nothing to the store. For testing a backup. Excludes
-	*--old-cluster-is-gone*.
+	*--stream* and *--old-cluster-is-gone*.
 
 *--old-cluster-is-gone*
 	Replace the old cluster, using its token from *--token-file*. Credentials remain valid, clients

@@ -126,10 +126,13 @@ CLI::App* declare_restore(CLI::App& app, RestoreRequest& request) {
       ->type_name("PATTERN")
       ->allow_extra_args(false)
       ->excludes("--old-cluster-is-gone");
+  // --stream recovers deleted streams, and a flag that is left over from a test would drop most of
+  // their records.
   restore
       ->add_flag("--skip-offloaded", request.skip_offloaded,
                  "for a test: leave out the offloaded records, and write nothing to the store")
-      ->excludes("--old-cluster-is-gone");
+      ->excludes("--old-cluster-is-gone")
+      ->excludes("--stream");
   restore->add_flag(
       "--dry-run", request.dry_run,
       "print the selected backup and the disk space it needs, without changing anything");

@@ -209,6 +209,11 @@ TEST(Options, PartialRestoreCannotReplaceTheCluster) {
   }
 }
 
+TEST(Options, RestoreOfStreamsCannotSkipOffloadedRecords) {
+  EXPECT_THAT(World{}.error({"restore", "/backups", "--skip-offloaded", "--stream", "a"}),
+              HasSubstr("excludes"));
+}
+
 TEST(Options, FlagOverridesBooleanFromConfigFile) {
   World world{.file = "insecure = true\n"};
   const auto command = world.parse({"--config", "logd.toml", "--insecure=false"});
