@@ -140,11 +140,24 @@ std::string describe_pending(const PendingChange& pending, Zone zone) {
   return fmt::format("from {} on, it {}", short_time(pending.due, zone), describe_limits(pending));
 }
 
+std::optional<PendingChange> lowered_retention(const json::object& before,
+                                               const json::object& after) {
+  PendingChange lower;
+  if (lowers_limit(before, after, "retention")) {
+    lower.retention =
+        std::chrono::milliseconds(static_cast<std::int64_t>(limit_amount(after, "retention")));
+  }
+  if (lowers_limit(before, after, "retention_bytes"))
+    lower.retention_bytes = limit_amount(after, "retention_bytes");
+  if (!lower.retention && !lower.retention_bytes) return std::nullopt;
+  return lower;
+}
+
 std::string stream_data_loss(const json::object& before, const json::object& after,
-                             const std::optional<PendingChange>& at_once) {
+                             const std::optional<PendingChange>& retention) {
   if (before.empty()) return {};
   std::vector<std::string> ways;
-  if (at_once) ways.push_back(describe_limits(*at_once));
+  if (retention) ways.push_back(describe_limits(*retention));
   // A tiered stream is never evicted.
   const bool loses_tier = before.contains("local_retention") && !after.contains("local_retention");
   if (lowers_limit(loses_tier ? json::object() : before, after, "evict")) {

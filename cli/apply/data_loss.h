@@ -15,10 +15,13 @@
 
 namespace lignum::cli {
 
-// Only the nodes know whether a lower retention waits. `at_once` is their answer (StreamPreview).
+// Returns the retention limits of a stream that are lower in `after`, if there are any.
+[[nodiscard]] std::optional<PendingChange> lowered_retention(const boost::json::object& before,
+                                                             const boost::json::object& after);
+// The caller decides which lower retention limits count as a loss, and passes them as `retention`.
 [[nodiscard]] std::string stream_data_loss(const boost::json::object& before,
                                            const boost::json::object& after,
-                                           const std::optional<PendingChange>& at_once = {});
+                                           const std::optional<PendingChange>& retention = {});
 // Returns "from TIME on, it deletes the records older than 12 minutes (...)" for pending limits.
 [[nodiscard]] std::string describe_pending(const PendingChange& pending, Zone zone);
 [[nodiscard]] std::string policy_data_loss(const boost::json::object& before,

@@ -196,7 +196,11 @@ Result<void> check_stream_step(Session& session, const Plan& /*plan*/, PlanStep&
     if (std::string remarks = stream_remarks(*step.before, stream, session.global.zone);
         !remarks.empty())
       step.remark = std::move(remarks);
-    step.data_loss = stream_data_loss(*step.before, after, preview.at_once);
+    // A limit that waits for the undo window, or deletes nothing yet, counts too. The log of a job
+    // that has succeeded is rarely read, so a typo would go unnoticed until records are missing.
+    step.data_loss = stream_data_loss(
+        *step.before, after,
+        preview.at_once ? preview.at_once : lowered_retention(*step.before, after));
   }
   step.after = std::move(after);
   return {};

@@ -145,7 +145,7 @@ class Planner {
   }
 
   // Every step passes through here, so none escapes the check for data loss. That of a stream
-  // depends on its records, so the nodes have judged it.
+  // needs the nodes' preview, so ObjectKind::check has judged it.
   void add(PlanStep step) {
     const std::string list = step.kind->list;
     const json::object before = step.before.value_or(json::object());

@@ -170,6 +170,17 @@ Outcome execute_plan(Session& session, const Plan& plan) {
 
 bool deletes_something(const PlanStep& step) { return !step.after || step.revokes_keys; }
 
+// Returns the differences that must not change during a confirmation. The notes on a stream follow
+// from its settings, but contain a due time and a record count, which differ in every plan.
+std::string confirmed_diff(Plan plan) {
+  for (PlanStep& step : plan.steps) {
+    if (std::string_view(step.kind->list) != "streams") continue;
+    step.remark.clear();
+    step.data_loss.clear();
+  }
+  return diff_text(plan, false);
+}
+
 Outcome run_apply(Session& session, const ApplyOptions& options,
                   const std::vector<Definition>& definitions) {
   Terminal& terminal = session.terminal;
@@ -208,7 +219,7 @@ Outcome run_apply(Session& session, const ApplyOptions& options,
     TRY(confirm(terminal, summary, "yes"));
     // The question may have been open for hours, and the answer covers only what was shown.
     TRY_ASSIGN(current, valid_plan(session, definitions, options.plan));
-    if (diff_text(current, terminal.color()) != diff) {
+    if (confirmed_diff(current) != confirmed_diff(plan)) {
       return fail(Errc::kConflict,
                   "the cluster has changed meanwhile, so nothing was done; run the command again");
     }

@@ -636,7 +636,7 @@ that form, without keys and URLs.
 *--existing*
 	Apply the retention, eviction and diversion of the policies to existing streams too.
 *--allow-data-loss*
-	Allow changes that can delete records, such as an earlier eviction or a new drop rule,
+	Allow changes that can delete records, such as a lower retention or a new drop rule,
 	and changes that remove or narrow an ingest rule with *mask* or *fields -*_NAME_.
 *-y*, *--yes*
 	Do not ask before such a change, or before deleting objects.

@@ -83,7 +83,7 @@ TEST(DataLoss, EveryStricterStreamSettingIsMarked) {
     EXPECT_EQ(stream_data_loss(yaml_members(strict), yaml_members(loose)), "") << strict;
     EXPECT_EQ(stream_data_loss({}, yaml_members(strict)), "") << strict;
   };
-  // The nodes judge a lower retention.
+  // The caller judges a lower retention.
   const auto week = yaml_members("retention: 7d");
   EXPECT_EQ(stream_data_loss(week, yaml_members("retention: 12m")), "");
   EXPECT_EQ(stream_data_loss(

@@ -3,7 +3,9 @@
 import contextlib
 import itertools
 import json
+import os
 import pathlib
+import pty
 import random
 import re
 import secrets
@@ -192,15 +194,14 @@ def test_run_continues_after_a_kill_at_any_request(node, proxy):
     assert len(remainders) > 10
 
 
-def test_deleting_records_needs_both_flags(cluster, node):
+def test_deleting_records_needs_both_flags(node):
     apply(node,
           "streams: [{name: kept, retention: 30d}]\npolicies: [{name: 'kept*', retention: 30d}]")
     node.logctl("append", "kept", stdin="one\n")
-    # Otherwise a lower limit waits, and needs no flag.
-    node.logctl("settings", "set", "streams.undo_window", "0s")
-    cluster.callback(node.logctl, "settings", "reset", "streams.undo_window")
+    # The first two limits would wait for the undo window, and the next two delete nothing yet.
     for text in ["streams: [{name: kept, %s}]" % member for member in (
-            "retention_ms: 1", "retention_bytes: 1B", "evict: 'after:1h'", "compact: true",
+            "retention_ms: 1", "retention_bytes: 1B", "retention: 3d", "retention_bytes: 1GiB",
+            "evict: 'after:1h'", "compact: true",
             "config: {cleanup.policy: ' compact,compact'}")] + [
             "policies: [{name: 'kept*', shard_count: 1}]",
             "ingest_rules: [{name: kept, streams: [kept], query: x, drop: true}]"]:
@@ -210,6 +211,21 @@ def test_deleting_records_needs_both_flags(cluster, node):
     changes_nothing(node, "streams: [{name: kept}]")
     apply(node, "streams: [{name: kept, retention: 3d}]", *FORCE)
     assert days(node, "kept") == [3]
+
+
+@pytest.mark.needs(pathlib.Path("/dev/pts/ptmx"))
+def test_pending_retention_can_be_confirmed_at_the_prompt(cluster, node):
+    node.logctl("append", "asked", "--create", stdin="one\n")
+    keyboard, terminal = pty.openpty()
+    cluster.callback(os.close, keyboard)
+    cluster.callback(os.close, terminal)
+    os.write(keyboard, b"yes\n")
+    directory = directory_with(node, "streams: [{name: asked, retention_ms: 1}]")
+    process = node.spawn_logctl("apply", "-f", directory, "--allow-data-loss", stdin=terminal,
+                                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    said = process.communicate(timeout=60)[1]
+    assert process.returncode == 0, said
+    node.logctl("streams", "rm", "asked", "--now", "--yes")
 
 
 def test_user_has_exactly_the_keys_of_its_variable(cluster, node, monkeypatch):
@@ -276,7 +292,7 @@ def test_policies_change_existing_streams_only_on_request(cluster, node):
     node.logctl("settings", "set", "streams.undo_window", "0s")
     cluster.callback(node.logctl, "settings", "reset", "streams.undo_window")
     changes_nothing(node, text.replace("1d", "1ms"), "--existing", "--yes", status=2)
-    apply(node, text, "--existing")
+    apply(node, text, "--existing", *FORCE)
     assert days(node, "p-a", "p-long", "p-own", "p-theirs") == [1, 7, 7, 7]
 
 

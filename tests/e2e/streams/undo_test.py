@@ -93,7 +93,9 @@ class TestUndo:
         file.write_text("streams: [{name: typo, retention: 1s}]")
         node.logctl("apply", "-f", file)
         node.logctl("streams", "undo", "typo")
-        assert "older than 1 second" in node.logctl("apply", "-f", file)
+        assert "--allow-data-loss" in node.logctl_error("apply", "-f", file, "--yes", code=2)
+        assert "on, it deletes the records older than 1 second" in \
+            node.logctl("apply", "-f", file, "--allow-data-loss", "--yes")
         assert_refused(node, "streams set typo --retention 1s --now", "add --yes")
         assert_refused(node, "streams set typo --config retention.ms=1000", "add --yes")
         assert lines(node, "typo") == LINES
