@@ -222,6 +222,9 @@ class Planner {
         step.set_after.clear();
         if (kind.remove != nullptr) step.after.reset();
         if (kind.remove == nullptr) step.remark = "the stream and its records are kept";
+        // This is not marked as data loss, or the regular job could not end a user's access.
+        if (std::string_view(kind.list) == "users")
+          step.remark = "revokes the user's keys; only key_env can restore them";
         if (options_.prune) add(std::move(step));
       }
     }
@@ -315,7 +318,7 @@ class Planner {
              !defined_.contains(marker);
     });
     if (count > 0)
-      user.remark = fmt::format("also deletes the user's private searches ({})", count);
+      user.remark += fmt::format("; also deletes the user's private searches ({})", count);
   }
 
   void check_unused(const PlanStep& step, const char* member) {

@@ -404,7 +404,9 @@ def test_pruned_user_takes_its_private_searches_but_leaves_no_references(node):
     apply(node, text + "\nusers: [{name: leaver}]", *flags)
     node.logctl("searches", "add", "mine", "a", "--private", "--owner", "leaver")
     assert "viewers: 'leaver' would be pruned" in changes_nothing(node, text, *flags, status=6)
-    assert "private searches (1)" in apply(node, text.replace("leaver", ""), *flags)
+    output = apply(node, text.replace("leaver", ""), *flags)
+    assert "private searches (1)" in output
+    assert "revokes the user's keys" in output
 
 
 def test_all_problems_are_reported_before_any_change(node):
