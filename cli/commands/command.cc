@@ -4,6 +4,7 @@
 
 #include <expected>
 #include <functional>
+#include <string>
 #include <utility>
 
 #include "cli/config/cluster_access.h"
@@ -36,6 +37,18 @@ Result<void> load_access(Runtime& runtime) {
   if (!access.warning.empty()) runtime.terminal.status("warning: " + access.warning);
   runtime.global.access = std::move(access);
   return {};
+}
+
+void warn_of_variables(Runtime& runtime, const std::string& context) {
+  const AccessFlags& flags = runtime.global.access_flags;
+  const auto warn = [&](const char* variable) {
+    runtime.terminal.status(
+        fmt::format("warning: {} is set, and overrides context '{}'", variable, context));
+  };
+  if (flags.environment_endpoints) warn("LOGCTL_ENDPOINTS");
+  if (flags.environment_login) warn("LOGCTL_LOGIN");
+  if (flags.environment_jwt_file) warn("LOGCTL_JWT_FILE");
+  if (flags.environment_context.value_or(context) != context) warn("LOGCTL_CONTEXT");
 }
 
 Outcome run_with_client(Runtime& runtime, const std::function<Outcome(Session&)>& run,

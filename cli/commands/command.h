@@ -66,6 +66,9 @@ class Command {
 // Sets `runtime.global.access` from the flags, the environment and the configuration file.
 [[nodiscard]] Result<void> load_access(Runtime& runtime);
 
+// Warns if an environment variable overrides the current context, whose name is `context`.
+void warn_of_variables(Runtime& runtime, const std::string& context);
+
 // Connects to the cluster and calls `run`. `configure`, if set, adjusts the client options first.
 [[nodiscard]] Outcome run_with_client(
     Runtime& runtime, const std::function<Outcome(Session&)>& run,

@@ -101,11 +101,13 @@ Result<std::string> change_context(const ContextOptions& options, Contexts& cont
   return std::string();
 }
 
-Result<ExitCode> run_context(Terminal& terminal, const std::optional<std::string>& path,
-                             const ContextOptions& options) {
+Result<ExitCode> run_context(Runtime& runtime, const ContextOptions& options) {
+  Terminal& terminal = runtime.terminal;
+  const std::optional<std::string>& path = runtime.config_file;
   TRY_ASSIGN(contexts, load_contexts(path));
   if (options.action == ContextAction::kList) {
     list_contexts(terminal, contexts, options.format);
+    if (contexts.current) warn_of_variables(runtime, *contexts.current);
     return ExitCode::kOk;
   }
   if (options.action == ContextAction::kDescribe) {
@@ -121,6 +123,7 @@ Result<ExitCode> run_context(Terminal& terminal, const std::optional<std::string
   TRY_ASSIGN(done, change_context(options, contexts));
   TRY(store_contexts(path, contexts));
   terminal.status(fmt::format("{}current context: {}", done, contexts.current.value_or("none")));
+  if (contexts.current) warn_of_variables(runtime, *contexts.current);
   return ExitCode::kOk;
 }
 
@@ -160,9 +163,7 @@ class ContextCommand final : public Command {
     if (name == "set") options.action = ContextAction::kSet;
     if (name == "describe") options.action = ContextAction::kDescribe;
     if (name == "rm") options.action = ContextAction::kRemove;
-    return [options](Runtime& runtime) {
-      return run_context(runtime.terminal, runtime.config_file, options);
-    };
+    return [options](Runtime& runtime) { return run_context(runtime, options); };
   }
 
  private:

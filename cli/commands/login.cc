@@ -194,18 +194,6 @@ void add_addresses(const std::vector<ClusterMember>& members, std::vector<std::s
   }
 }
 
-// Warns about environment variables that override the current context.
-void warn_of_variables(Terminal& terminal, const AccessFlags& flags, const std::string& name) {
-  if (flags.environment_login) {
-    terminal.status("LOGCTL_LOGIN is set, and is used instead of this login");
-  } else if (flags.environment_context && *flags.environment_context != name) {
-    terminal.status(fmt::format("LOGCTL_CONTEXT is set, so context '{}' is used instead",
-                                *flags.environment_context));
-  } else if (flags.environment_endpoints) {
-    terminal.status("LOGCTL_ENDPOINTS is set, and is used instead of the addresses of this login");
-  }
-}
-
 // Verifies the login by connecting to the cluster. Stores nothing if that fails.
 Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   Terminal& terminal = runtime.terminal;
@@ -232,7 +220,7 @@ Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   contexts.current = name;
   TRY(store_contexts(config, contexts));
   terminal.status(fmt::format("logged in as {}{}; context {}", user, info.text(), name));
-  warn_of_variables(terminal, flags, name);
+  warn_of_variables(runtime, name);
   return ExitCode::kOk;
 }
 

@@ -42,6 +42,16 @@ def test_set_changes_only_what_is_given_and_creates_nothing(node):
     assert node.logctl("contexts", "describe", "prod") == "b:2\n"
 
 
+def test_contexts_warn_of_variables_that_override_them(node):
+    node.logctl("contexts", "add", "staging", "a:1")
+    for words in ["use", "staging"], ["ls"]:
+        assert "warning" not in node.run_logctl("contexts", *words).stderr
+        for variable in "LOGCTL_LOGIN", "LOGCTL_ENDPOINTS", "LOGCTL_CONTEXT":
+            done = node.run_logctl("contexts", *words, env={variable: "prod"})
+            assert f"{variable} is set, and overrides context 'staging'" in done.stderr
+    node.logctl("contexts", "rm", "staging")
+
+
 def test_old_spellings_do_what_the_listed_ones_do(node):
     node.logctl("streams", "create", "delete")
     node.logctl("append", "delete", stdin="INFO quiet\nERROR loud\n")
