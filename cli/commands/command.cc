@@ -1,6 +1,7 @@
 #include "cli/commands/command.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <expected>
 #include <functional>
@@ -35,6 +36,8 @@ std::unexpected<Error> connection_error(const Error& error, const ClusterAccess&
 Result<void> load_access(Runtime& runtime) {
   TRY_ASSIGN(access, choose_access(runtime.global.access_flags, runtime.config_file));
   if (!access.warning.empty()) runtime.terminal.status("warning: " + access.warning);
+  runtime.terminal.set_cluster(fmt::format("{}{}", fmt::join(access.endpoints, ","),
+                                           access.identifies() ? ", with " + access.source : ""));
   runtime.global.access = std::move(access);
   return {};
 }

@@ -184,6 +184,8 @@ Result<void> confirm(Terminal& terminal, std::string_view what, std::string_view
         fmt::format("{}: nothing was done; add --yes, because standard input is not a terminal",
                     what));
   }
+  // Streams often have the same names in production and in staging.
+  if (!terminal.cluster().empty()) terminal.notice("cluster: " + terminal.cluster());
   terminal.ask(fmt::format("{}. Type '{}' to continue: ", what, name));
   std::string answer;
   if (std::getline(std::cin, answer) && answer == name) return {};

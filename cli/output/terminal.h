@@ -46,6 +46,9 @@ class Terminal {
   [[nodiscard]] bool data_is_tty() const { return data_is_tty_; }
   [[nodiscard]] bool status_is_tty() const { return status_is_tty_; }
   void set_quiet() { quiet_ = true; }
+  // The cluster that the command acts on, which confirm() shows. Empty if there is none.
+  [[nodiscard]] const std::string& cluster() const { return cluster_; }
+  void set_cluster(std::string description) { cluster_ = std::move(description); }
   // Makes data() pass all bytes unchanged, even to a terminal, for `-o raw`.
   void set_raw() { raw_ = true; }
   // Treats a closed pipe as an error from now on. A command calls this if its exit code 0 promises
@@ -93,6 +96,7 @@ class Terminal {
   // The last line on the terminal may have data.
   bool line_has_data_ = false;
   std::function<void()> exit_hook_;
+  std::string cluster_;
   std::string buffer_;
 };
 

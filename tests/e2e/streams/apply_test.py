@@ -225,6 +225,7 @@ def test_pending_retention_can_be_confirmed_at_the_prompt(cluster, node):
                                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
     said = process.communicate(timeout=60)[1]
     assert process.returncode == 0, said
+    assert f"cluster: {node.endpoint}, with the token of --token-file\n" in said
     node.logctl("streams", "rm", "asked", "--now", "--yes")
 
 
