@@ -1,6 +1,7 @@
 // `logctl login`, `logout` and `whoami`: store, remove and show the credentials of a context.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -131,6 +132,23 @@ Result<void> check_replaced(const std::string& name, const Context& known,
                           name));
 }
 
+// Fails if the new login of a context is for another cluster than its old one. Returns true if it
+// may be: a rotated token changes the key of a cluster, and a context without a login may use other
+// names for the same nodes.
+Result<bool> check_repointed(const std::string& name, const Context& before,
+                             const std::vector<std::string>& endpoints,
+                             const ConnectionString& login) {
+  if (before.endpoints.empty()) return false;
+  const bool same_address = have_common(before.endpoints, endpoints);
+  if (!before.login) return !same_address;
+  if (have_common(before.login->cluster_keys, login.cluster_keys)) return false;
+  if (same_address) return true;
+  return fail(Errc::kInvalidArgument,
+              fmt::format("context '{0}' has the login of another cluster; choose another name, or "
+                          "first run: logctl contexts rm {0}",
+                          name));
+}
+
 // Returns the context named by the arguments or the environment, or else the current one.
 std::string context_name(const std::string& given, const AccessFlags& flags,
                          const Contexts& contexts) {
@@ -207,11 +225,13 @@ Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   std::string name = context_name(options.context, flags, contexts);
   if (name.empty()) name = "default";
   Context& context = contexts.by_name[name];
+  const Context before = context;
   const bool named = !options.context.empty() || flags.context;
   if (!named && !context.endpoints.empty()) TRY(check_replaced(name, context, login));
   if (!login.endpoints.empty()) context.endpoints = std::exchange(login.endpoints, {});
   if (flags.endpoints) context.endpoints = *flags.endpoints;
   if (context.endpoints.empty()) context.endpoints.emplace_back(kDefaultEndpoint);
+  TRY_ASSIGN(repointed, check_repointed(name, before, context.endpoints, login));
   const std::string user = login.user;
   context.login = std::move(login);
 
@@ -220,6 +240,12 @@ Result<ExitCode> run_login(Runtime& runtime, const LoginOptions& options) {
   contexts.current = name;
   TRY(store_contexts(config, contexts));
   terminal.status(fmt::format("logged in as {}{}; context {}", user, info.text(), name));
+  if (repointed) {
+    terminal.notice(fmt::format(
+        "warning: context '{}' may now be another cluster; it had {}", name,
+        before.login ? "another cluster key"
+                     : fmt::format("the addresses {}", fmt::join(before.endpoints, ","))));
+  }
   warn_of_variables(runtime, name);
   return ExitCode::kOk;
 }

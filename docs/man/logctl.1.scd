@@ -668,6 +668,7 @@ Once the first user exists, all clients must authenticate.
 *login* [_CONTEXT_]
 	Prompt for a connection string, verify it, and store it in the configuration file. If standard
 	input is not a terminal, the string is read from it. The context becomes the current one.
+	A context with the login of another cluster must be removed first.
 *login* *--sso* _ADDRESS_ [*--provider* _NAME_] [*--ca-file* _FILE_] [_CONTEXT_]
 	Log in with single sign-on: print a link to open in a browser, and store a key that expires.
 	_ADDRESS_ is that of the web UI. Its certificate must be trusted by this machine, or be signed by

@@ -108,6 +108,22 @@ TEST_F(Login, DoesNotOverwriteCredentialsOfAnotherUser) {
   EXPECT_THAT(output({"--context", "prod", "whoami"}), StartsWith("ada, administrator"));
 }
 
+TEST_F(Login, DoesNotRepointContextToAnotherCluster) {
+  log_in();
+  const std::string bob = output({"users", "add", "bob", "--read", "app"});
+  const std::string foreign = bob.substr(0, bob.rfind('/') + 1) + std::string(43, 'A');
+  // With the same address, another cluster key would pass for a rotated token.
+  output({"contexts", "set", "prod", "127.0.0.1:1"});
+  const auto refused = node_.logctl({"login", "prod"}, foreign);
+  EXPECT_EQ(refused.exit_code, kUsage);
+  EXPECT_THAT(refused.err, HasSubstr("context 'prod' has the login of another cluster"));
+  EXPECT_THAT(node_.logctl({"login", "prod"}, bob).err, StartsWith("logged in as bob"));
+
+  output({"contexts", "add", "test", "127.0.0.1:1"});
+  EXPECT_THAT(node_.logctl({"login", "test"}, bob).err,
+              HasSubstr("may now be another cluster; it had the addresses 127.0.0.1:1"));
+}
+
 // All commands use the credentials, including those that query each node.
 TEST_F(Login, EveryCommandUsesCredentials) {
   log_in();
