@@ -65,7 +65,8 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
     return fail(
         Errc::kCorrupt,
         fmt::format("node {} belongs to a cluster that was replaced by a restore. Move its "
-                    "data directory away, and start it with an empty one and --peers or --join",
+                    "data directory away, and start it with an empty one and --peers or --join; "
+                    "if the restore was a mistake, keep it and see docs/operating/backup.md",
                     node.node()));
   }
   if (node.cluster_id() != cluster) {

@@ -41,7 +41,8 @@ std::unexpected<Refusal> not_in_tier() {
 Refusal failed_download(const Error& error) {
   const bool is_bad = error.code() == Errc::kCorrupt;
   Refusal failed =
-      tier_unavailable(is_bad ? "an object is missing or corrupt; run 'logctl backups verify'"
+      tier_unavailable(is_bad ? "an object is missing or corrupt, or needs another backup key; run "
+                                "'logctl backups verify'"
                               : "the download failed; the nodes' logs have the reason");
   failed.bad_object = is_bad;
   return failed;
