@@ -388,7 +388,7 @@ Each setting has a *LOGD\_\** variable; see *SETTINGS*.
 *7*
 	The data directory is in use, not a directory, corrupt or unreadable, or was removed or moved
 	while the node was running; a write to it failed; or this version does not support the
-	feature level of the directory or the cluster. A node that was removed from its cluster also
+	feature level of the directory or the cluster. A removed node, or a copy of a running one, also
 	exits with this status.
 
 # EXAMPLE

@@ -481,6 +481,7 @@ void AsioClient::on_bytes(SocketId name) {
 
 void AsioClient::on_messages(SocketId name, std::vector<ClientSocket::Message> messages) {
   for (ClientSocket::Message& message : messages) {
+    if (!first_hello_ && message.response.has_hello()) first_hello_ = message.response.hello();
     core_.on_message(name.connection, name.generation, std::move(message.response),
                      std::move(message.payload), monotonic_now());
   }

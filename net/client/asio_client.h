@@ -64,6 +64,9 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   // if the process has no file descriptor or thread to spare. A client that failed to start can
   // only be destroyed.
   [[nodiscard]] Result<void> start();
+  // Returns the reply of the first node that accepted a connection. It never changes, so any thread
+  // may call this once start() has succeeded without `connect_later`.
+  [[nodiscard]] const std::optional<wire::HelloReply>& first_hello() const { return first_hello_; }
   // As Producer::avoid_shards(). `is_dead` runs on any thread, under the producer's lock.
   void avoid_shards(ShardFilter is_dead) {
     const MutexLock lock(producer_mutex_);
@@ -165,6 +168,7 @@ class AsioClient final : public AdminClient, private ClientSocket::Events {
   std::thread thread_;
   ClientCore core_;
   std::map<ClientCore::ConnectionId, std::shared_ptr<ClientSocket>> sockets_;
+  std::optional<wire::HelloReply> first_hello_;
   std::vector<OpenTail> tails_;
   std::optional<MonotonicTime> timer_at_;
   std::uint64_t next_tail_seed_ = 0;

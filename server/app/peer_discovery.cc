@@ -170,6 +170,22 @@ Result<void> check_majority(const Options& options, const storage::ClusterId& cl
   return {};
 }
 
+bool is_running_at(const std::string& address, const storage::NodeIdentity& node,
+                   const std::string& token) {
+  // A node that has left a dead machine waits this long at its first start.
+  constexpr std::chrono::seconds kConnectTimeout{2};
+  net::AsioClient client({.endpoints = {address},
+                          .token = token,
+                          .name = kDiscoveryClientName,
+                          .connect_timeout = kConnectTimeout,
+                          .only_endpoints = true});
+  if (!client.start()) return false;
+  // Unlike a request, the hello is answered even by a node that is starting or busy.
+  const std::optional<wire::HelloReply>& hello = client.first_hello();
+  return hello && hello->cluster_id() == bytes_of(node.cluster) &&
+         hello->node_id() == node.node.value();
+}
+
 // Logs why the node is waiting, at intervals.
 class WaitReporter {
  public:
@@ -242,12 +258,29 @@ Result<void> check_cluster_of_peers(const Options& options, const storage::Clust
   return check_majority(options, cluster, ask_peers(other_peers(options), *token, kCheckTimeout));
 }
 
+Result<void> check_not_a_copy(storage::Directory& root, const Options& options,
+                              const storage::NodeIdentity& node, const std::string& token) {
+  AddressFile file(root);
+  StoredAddresses stored = file.load().value_or(StoredAddresses());
+  if (stored.own.empty()) return {};
+  if (!stored.is_copy && !is_running_at(stored.own, node, token)) return {};
+  // Otherwise a supervisor would restart the copy until the original happens to be down. The
+  // refusal matters more than a failure to store this.
+  stored.is_copy = true;
+  static_cast<void>(file.store(stored));
+  return fail(Errc::kCorrupt,
+              fmt::format("{} is an old copy of the data directory of node {} ({}), which has run "
+                          "since. To move that node, stop it and copy its directory again; to "
+                          "replace it, start with an empty one; to make a test cluster, use 'logd "
+                          "restore' (docs/operating/cluster.md)",
+                          options.data, node.node.value(), stored.own));
+}
+
 bool knows_most_peers(storage::Directory& root, const Options& options) {
   const std::size_t peers = peer_addresses(options).size();
   std::vector<std::string> unknown = other_peers(options);
-  for (const auto& [node, address] : AddressFile(root).load().value_or(NodeAddresses())) {
-    std::erase(unknown, address);
-  }
+  const StoredAddresses stored = AddressFile(root).load().value_or(StoredAddresses());
+  for (const auto& [node, address] : stored.others) std::erase(unknown, address);
   return 2 * unknown.size() < peers;
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
-// Startup with --peers: runs the rules of ClusterBootstrap over the network.
+// The questions that a starting node asks of others. With --peers, it runs the rules of
+// ClusterBootstrap over the network.
 //
 // The token is the cluster's shared secret; peers authenticate each other with keys derived from
 // it. The functions block, and are called at startup from one thread.
@@ -39,6 +40,13 @@ struct PeerDiscovery {
 // `cluster`, the one of the data directory. Peers that do not answer within a second are ignored.
 [[nodiscard]] Result<void> check_cluster_of_peers(const Options& options,
                                                   const storage::ClusterId& cluster);
+
+// Fails with kCorrupt if `node` still answers where it last ran with the data directory `root`, and
+// from then on at every start. Must be called before this process listens or counts its start: the
+// other nodes would take a copy with a higher count for the original after a restart.
+[[nodiscard]] Result<void> check_not_a_copy(storage::Directory& root, const Options& options,
+                                            const storage::NodeIdentity& node,
+                                            const std::string& token);
 
 // True if the data directory `root` has recorded most of the peers as members of its cluster.
 [[nodiscard]] bool knows_most_peers(storage::Directory& root, const Options& options);

@@ -293,12 +293,15 @@ Result<std::string> read_member_token(const Joined& joined, const Options& optio
                           options.join, joined.token_file));
 }
 
-// Keeps a node from serving a data directory of a cluster that is not the one of its peers.
-Result<void> check_peers_of_member(storage::Directory& root, const Options& options,
-                                   const TokenFile& token, const PrepareDiscovery& prepare) {
+// Keeps a node from serving a copy of a running node's data directory, or the directory of a
+// cluster that is not the one of its peers.
+Result<void> check_member(storage::Directory& root, const Options& options, const TokenFile& token,
+                          const PrepareDiscovery& prepare) {
   // GroupHost::open() reports a damaged identity, and the caller a missing token.
   const auto read = storage::read_identity(root, options.max_feature_level).value_or(std::nullopt);
   if (!read || token.token().empty()) return {};
+  TRY(check_not_a_copy(root, options, read->identity, token.token()));
+  if (options.peers.empty()) return {};
   const storage::ClusterId& cluster = read->identity.cluster;
   TRY(check_cluster_of_peers(options, cluster));
   if (knows_most_peers(root, options)) return {};
@@ -331,7 +334,7 @@ Result<Joined> find_cluster(storage::Directory& root, const Options& options, To
   joined.bootstrap.founders = peer_addresses(options);
   joined.bootstrap.feature_level = options.max_feature_level;
   if (exists) {
-    if (!options.peers.empty()) TRY(check_peers_of_member(root, options, token, prepare));
+    TRY(check_member(root, options, token, prepare));
     if (token.given_differs()) {
       logging.write(Severity::kWarn,
                     fmt::format("ignoring {}: it differs from the file 'token' in the data "

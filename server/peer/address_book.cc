@@ -20,6 +20,7 @@
 #include "storage/format/checksums.h"
 #include "storage/io/data_layout.h"
 #include "storage/io/file.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::server {
 
@@ -29,9 +30,9 @@ constexpr std::uint64_t kBytesMax = std::uint64_t{1} << 20;
 
 }  // namespace
 
-Result<NodeAddresses> AddressFile::load() {
+Result<StoredAddresses> AddressFile::load() {
   TRY_ASSIGN(exists, root_.exists(storage::kAddressesFileName));
-  if (!exists) return NodeAddresses();
+  if (!exists) return StoredAddresses();
   TRY_ASSIGN(file, root_.open(storage::kAddressesFileName, storage::OpenMode::kRead));
   TRY_ASSIGN(size, file->size());
   std::string text(static_cast<std::size_t>(std::min(size, kBytesMax)), '\0');
@@ -40,20 +41,27 @@ Result<NodeAddresses> AddressFile::load() {
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);) {
     std::istringstream words(line);
-    std::uint32_t node = 0;
+    std::string name;
     std::string address;
-    if (words >> node >> address && node != 0 && address.contains(':')) {
-      stored_.emplace_back(node, std::move(address));
+    if (!(words >> name >> address) || !address.contains(':')) continue;
+    if (name == "self" || name == "copy") {
+      stored_.own = std::move(address);
+      stored_.is_copy = name == "copy";
+    } else if (const auto node = parse_integer<std::uint32_t>(name); node && *node != 0) {
+      stored_.others.emplace_back(*node, std::move(address));
     }
   }
   return stored_;
 }
 
-Result<void> AddressFile::store(NodeAddresses addresses) {
+Result<void> AddressFile::store(StoredAddresses addresses) {
+  if (addresses.others.empty()) addresses = {};
   if (addresses == stored_) return {};
   std::string text;
-  for (const auto& [node, address] : addresses)
+  for (const auto& [node, address] : addresses.others)
     text += fmt::format("{} {}\n", node.value(), address);
+  if (!addresses.own.empty())
+    text += fmt::format("{} {}\n", addresses.is_copy ? "copy" : "self", addresses.own);
   TRY(storage::replace_file(root_, storage::kAddressesFileName, std::as_bytes(std::span(text))));
   stored_ = std::move(addresses);
   return {};

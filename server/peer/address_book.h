@@ -26,24 +26,37 @@ namespace lignum::server {
 // host:port of nodes.
 using NodeAddresses = std::vector<std::pair<NodeId, std::string>>;
 
-// Reads and writes the `addresses` file. Used by App at startup, and later by the main thread.
+// The content of the `addresses` file.
+struct StoredAddresses {
+  NodeAddresses others{};
+  // Where this node last ran. It is not stored without `others`, because an empty file says that no
+  // other node has joined.
+  std::string own{};
+  // The data directory is a copy: its original has run since it was made.
+  bool is_copy = false;
+
+  bool operator==(const StoredAddresses&) const = default;
+};
+
+// Reads and writes the `addresses` file. Not thread-safe.
 //
 // The file is text with one line per node: the node ID in decimal, a space and host:port, for
-// example "2 10.0.0.7:7400".
+// example "2 10.0.0.7:7400". The node's own line has "self" or "copy" in place of the ID, so
+// version 1.0 skips it as malformed.
 class AddressFile {
  public:
   // `root` must outlive this object.
   explicit AddressFile(storage::Directory& root) : root_(root) {}
 
-  // Returns an empty list if there is no file. Skips malformed lines, because a missing or wrong
-  // address costs only time, not data.
-  [[nodiscard]] Result<NodeAddresses> load();
+  // Returns no addresses if there is no file. Skips malformed lines, because the other nodes can
+  // still be found without them.
+  [[nodiscard]] Result<StoredAddresses> load();
   // Replaces the file durably, unless it has these addresses already.
-  [[nodiscard]] Result<void> store(NodeAddresses addresses);
+  [[nodiscard]] Result<void> store(StoredAddresses addresses);
 
  private:
   storage::Directory& root_;
-  NodeAddresses stored_;
+  StoredAddresses stored_;
 };
 
 // The addresses of all nodes, with fallback addresses for when one is out of date.

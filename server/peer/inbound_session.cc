@@ -88,10 +88,9 @@ Result<net::NodeRoute> check_peer_hello(const wire::Request& request,
       return fail(
           Errc::kCorrupt,
           fmt::format(
-              "the data directory of node {} is an old copy that lacks its latest votes and "
-              "records. Move it away, and start the node with an empty directory and --peers or "
-              "--join",
-              node.node()));
+              "the data directory of node {} {} that lacks its latest votes and records. Move it "
+              "away, and start the node with an empty directory and --peers or --join",
+              node.node(), kOldCopy));
     }
   }
   return greeted;

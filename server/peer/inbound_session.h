@@ -15,6 +15,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "net/peer/peer_message.h"
@@ -29,6 +30,9 @@
 #include "storage/node/identity_file.h"
 
 namespace lignum::server {
+
+// Part of the message with which check_peer_hello() refuses a stale copy, also in version 1.0.
+inline constexpr std::string_view kOldCopy = "is an old copy";
 
 // Returns the hello that `self` sends to the node `to`.
 [[nodiscard]] wire::Request peer_hello(const storage::ClusterId& cluster,

@@ -83,7 +83,11 @@ PeerTransport::PeerTransport(const Deps& deps)
               .gossip = [this](NodeId to) { return gossip(to); },
               .lost = [this](NodeId node) { host_.unreachable(node); },
               .gone = [this](NodeId node) { host_.gone(node); },
-              .outdated = deps.outdated,
+              .outdated =
+                  [this, end = deps.outdated](const Error& why) {
+                    if (why.message().contains(kOldCopy)) mark_as_copy();
+                    end(why);
+                  },
               .protection = [this](const DialedNode& to) { return protection(to); },
               .report = deps.report,
               .timed_out = [this](NodeId node) { host_.timed_out(node); }},
@@ -96,7 +100,8 @@ PeerTransport::PeerTransport(const Deps& deps)
   if (!stored)
     report_("cannot load the addresses of the other nodes: " + stored.error().describe());
   // One of the two is empty: a node joins once.
-  for (const auto& [node, address] : stored && !stored->empty() ? *stored : deps.addresses) {
+  const bool has_stored = stored && !stored->others.empty();
+  for (const auto& [node, address] : has_stored ? stored->others : deps.addresses) {
     address_table_.guess(node, address);
     initial_peers_.push_back(node);
   }
@@ -293,12 +298,20 @@ void PeerTransport::report_silence() {
       candidates));
 }
 
+// Each start raises the count, so a copy that is restarted often enough would be accepted.
+void PeerTransport::mark_as_copy() {
+  is_copy_ = true;
+  store_addresses();
+}
+
 void PeerTransport::store_addresses() {
   NodeAddresses addresses;
   for (const NodeId node : others()) {
     if (auto address = address_table_.find(node)) addresses.emplace_back(node, *std::move(address));
   }
-  const auto kept = address_file_.store(std::move(addresses));
+  const MutexLock lock(file_mutex_);
+  const auto kept = address_file_.store(
+      {.others = std::move(addresses), .own = self_.address, .is_copy = is_copy_});
   const std::string problem = kept ? std::string() : kept.error().message();
   if (std::exchange(address_error_, problem) != problem && !problem.empty()) {
     report_("cannot store the addresses of the other nodes: " + problem);

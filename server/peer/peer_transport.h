@@ -122,7 +122,10 @@ class PeerTransport {
   [[nodiscard]] net::PeerMessage gossip(NodeId to) EXCLUDES(mutex_);
   void observe(const net::NodeGossip& gossip) EXCLUDES(mutex_);
   void learn(const net::KnownAddress& reported);
-  void store_addresses();
+  void store_addresses() EXCLUDES(file_mutex_);
+  // Keeps this data directory from being started again. It blocks a reactor, but the process is
+  // about to exit.
+  void mark_as_copy() EXCLUDES(file_mutex_);
   void check_clock();
   // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();
@@ -141,9 +144,10 @@ class PeerTransport {
   const AccessPolicy access_;
   const std::function<std::shared_ptr<const net::TlsClient>()> tls_;
   const std::function<void(std::string)> report_;
-  AddressFile address_file_;
+  Mutex file_mutex_;
+  AddressFile address_file_ GUARDED_BY(file_mutex_);
   // The last error that was reported.
-  std::string address_error_;
+  std::string address_error_ GUARDED_BY(file_mutex_);
   // The other members, as far as they were known at the start.
   std::vector<NodeId> initial_peers_;
   AddressTable address_table_;
@@ -154,6 +158,8 @@ class PeerTransport {
   // True if anything was received since the last tick.
   std::atomic<bool> received_any_{false};
   int silent_ticks_ = 0;
+  // Another node has refused this one as a stale copy.
+  std::atomic<bool> is_copy_{false};
   mutable Mutex mutex_;
   // The nodes that have shown the key of another token, and have not accepted this node since.
   std::set<NodeId> other_keys_ GUARDED_BY(mutex_);

@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <memory>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -133,6 +134,36 @@ TEST_F(Addresses, FindsAllNodesFromOneKnownAddress) {
              "2 " + nodes_[1]->endpoint() + "\n3 " + nodes_[2]->endpoint() + "\n");
   start(0, 0, {});
   EXPECT_TRUE(is_complete()) << errors();
+}
+
+TEST_F(Addresses, CopyOfRunningNodeDoesNotTakeItsPlace) {
+  const std::filesystem::path copy = home_.path() / "copy";
+  // Returns false if a file was renamed meanwhile.
+  const auto take_copy = [&] {
+    std::error_code error;
+    std::filesystem::remove_all(copy);
+    std::filesystem::copy(nodes_[1]->data(), copy, std::filesystem::copy_options::recursive, error);
+    return !error;
+  };
+  ASSERT_TRUE(eventually(take_copy));
+  Node clone({.data = copy, .flags = {"--http", "off"}});
+  ASSERT_FALSE(clone.start());
+  EXPECT_EQ(clone.process().wait(kPatience).value().exit_code, 7);
+  EXPECT_TRUE(clone.errors().contains("old copy of the data directory of node 2"))
+      << clone.errors();
+  EXPECT_TRUE(is_complete()) << errors();
+
+  // A restart of the original does not let the copy in either.
+  ASSERT_TRUE(nodes_[1]->terminate());
+  ASSERT_FALSE(clone.start());
+  EXPECT_EQ(clone.process().wait(kPatience).value().exit_code, 7);
+
+  // The advice of the message moves the node.
+  ASSERT_TRUE(take_copy());
+  nodes_[1] = std::make_unique<Node>(Node::Options{.data = copy, .flags = {"--http", "off"}});
+  ASSERT_TRUE(nodes_[1]->start()) << errors();
+  EXPECT_TRUE(is_complete()) << errors();
+  expect_appends();
 }
 
 TEST_F(Addresses, IsolatedNodeLogsHowToRejoin) {

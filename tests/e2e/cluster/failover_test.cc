@@ -466,6 +466,8 @@ TEST(Failover, RejectsStaleCopyOfDataDirectory) {
   ASSERT_TRUE(ending) << node.errors();
   EXPECT_EQ(ending->exit_code, 7);
   EXPECT_TRUE(node.errors().contains("is an old copy")) << node.errors();
+  // Restarts must not raise its count of starts above that of the original.
+  for (int restart = 0; restart < 3; ++restart) ASSERT_FALSE(node.start()) << node.errors();
 }
 
 }  // namespace

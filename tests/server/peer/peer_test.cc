@@ -177,11 +177,13 @@ TEST(StartNumber, SurvivesCorruptionOfOneFile) {
 TEST(AddressFile, SkipsMalformedLines) {
   jepsen::SimDisk disk;
   const auto root = disk.root();
-  const NodeAddresses addresses = {{NodeId(2), "10.0.0.2:7400"}, {NodeId(3), "[::1]:7400"}};
-  EXPECT_EQ(AddressFile(*root).load().value(), NodeAddresses());
+  const StoredAddresses addresses = {
+      .others = {{NodeId(2), "10.0.0.2:7400"}, {NodeId(3), "[::1]:7400"}}, .own = "a:1"};
+  EXPECT_EQ(AddressFile(*root).load().value(), StoredAddresses());
   ASSERT_TRUE(AddressFile(*root).store(addresses));
   EXPECT_EQ(AddressFile(*root).load().value(), addresses);
-  constexpr std::string_view kOdd = "2 10.0.0.2:7400\nx\n0 a:1\n4 nowhere\n3 [::1]:7400";
+  constexpr std::string_view kOdd =
+      "2 10.0.0.2:7400\nx\n0 a:1\nself a:1\nx b:1\n4 nowhere\n3 [::1]:7400";
   ASSERT_TRUE(
       storage::replace_file(*root, storage::kAddressesFileName, std::as_bytes(std::span(kOdd))));
   EXPECT_EQ(AddressFile(*root).load().value(), addresses);
