@@ -1,15 +1,19 @@
 """Tests LogQL queries in the search of the web UI, in Chromium."""
 
 import json
+import time
 import urllib.parse
 
 import pytest
 
+from tests.harness import JSON
 from tests.harness.browser import CHROMIUM
 from tests.server.http.nodes import start_with_admin
 
 pytestmark = pytest.mark.needs(CHROMIUM)
 
+DAY = 86400
+VALUES = "#result-table td.number"
 LINES = "#result-table td:nth-child(4)"
 ERRORS = '{app="shop"} | logfmt | status >= 500 | line_format "{{.path}}"'
 
@@ -23,6 +27,12 @@ def enter(page, query):
     page.run("document.getElementById('filter').select()")
     page.type(query)
     page.press("Enter")
+
+
+def push(node, app, times):
+    values = [[str(int(seconds * 1e9)), "failed"] for seconds in times]
+    body = {"streams": [{"stream": {"app": app}, "values": values}]}
+    assert node.call("/loki/api/v1/push", body, JSON, key=node.cluster.admin.key).status == 204
 
 
 class TestLogql:
@@ -53,6 +63,33 @@ class TestLogql:
         page.expect_texts("#result-table th", ["_time", "stream", "_value"])
         page.expect_texts("#plot .legend > span", ["web", "jobs"])
         page.expect_texts("#result-table tr:last-child .number:not(th)", ["2"])
+
+    def test_chart_of_a_week_counts_every_line_and_ends_now(self, node, page):
+        push(node, "rare", [time.time() - 60 - 1000 * i for i in range(20)])
+        query = 'sum(count_over_time({app="rare"} != "[1s]" [5m]))'
+        page.show(link(query) + f"&span={7 * DAY}")
+        page.expect_texts(VALUES, ["1"] * 20)
+        page.expect_text("a point every 5m")
+        page.expect_texts("#result-notes li", [])
+        page.expose_modules()
+        assert page.run("Date.parse(shownTable().rows.at(-1)._time) <= now()")
+
+    def test_chart_warns_if_its_points_cannot_cover_the_time_range(self, page):
+        page.show(link('sum(rate({app="shop"}[1m]))') + f"&span={30 * DAY}")
+        page.expect_text("s apart, so [1m] skips records")
+
+    def test_dragging_across_a_point_selects_the_lines_that_it_counts(self, node, page):
+        push(node, "burst", [time.time() - 11000] * 3)
+        page.show(link('sum(count_over_time({app="burst"}[15m]))') + f"&span={DAY}")
+        page.expect_texts(VALUES, ["3"])
+        dot = page.run("document.querySelector('#plot .dots').getBoundingClientRect().toJSON()")
+        middle = dot["x"] + dot["width"] / 2
+        for kind, x in (("mousePressed", -2), ("mouseMoved", 2), ("mouseReleased", 2)):
+            page.call("Input.dispatchMouseEvent", type=kind, button="left", buttons=1, clickCount=1,
+                      x=middle + x, y=dot["y"] + 20)
+        page.expect("location.hash.includes('since=')")
+        enter(page, '{app="burst"} |= "failed"')
+        page.expect_texts(LINES, ["failed"] * 3)
 
     def test_error_is_shown_and_a_native_query_returns_to_the_records(self, page):
         page.show(link('{app="shop"} |= oops') + "&streams=web")

@@ -117,6 +117,7 @@ function selectByDragging(area, intervalAt, select) {
 // {label, labels, points}, where `points` maps the start of each interval to a value. `omitted`
 // counts further series, and `bands` are the time ranges [from, to] to mark. With `isStacked`, the
 // series are stacked bars, and with `isMissingZero`, an interval without a point has the value 0.
+// With `isTrailing`, the keys of `points` are the ends of the intervals, and the last is `to`.
 // The optional `select` receives the time range that the user drags across.
 export function makeLineChart(box, select) {
   const [legend, scale, tip, axis] = ['legend', 'scale', 'tip', 'axis'].map(name =>
@@ -136,10 +137,11 @@ export function makeLineChart(box, select) {
     const stack = shown.isStacked && stackOf(series);
     const scaled = stack ? [{points: stack.tops}] : series;
     const values = [threshold ?? 0, ...scaled.flatMap(({points}) => [...points.values()])];
-    const low = -roundedUp(-Math.min(0, ...values)) || 0;
-    const high = roundedUp(Math.max(0, ...values)) || (low ? 0 : 1);
+    // There can be more values than a call may have arguments.
+    const low = -roundedUp(-values.reduce((a, b) => Math.min(a, b), 0)) || 0;
+    const high = roundedUp(values.reduce((a, b) => Math.max(a, b), 0)) || (low ? 0 : 1);
     const at = time => ((Math.min(to, Math.max(from, time)) - from) / (to - from)) * width;
-    const xOf = time => (at(time) + at(time + step)) / 2;
+    const xOf = time => (at(time) + at(shown.isTrailing ? time - step : time + step)) / 2;
     const yOf = value => ((high - value) / (high - low)) * height;
     const marks = bands.map(
       ([start, end]) =>
@@ -171,8 +173,10 @@ export function makeLineChart(box, select) {
   function intervalAt({clientX}) {
     const {left, width} = area.getBoundingClientRect();
     const part = Math.min(0.9999, Math.max(0, (clientX - left) / width));
-    const start = barStart(shown.from + part * (shown.to - shown.from), shown.step);
-    return [start, barEnd(start, shown.step)];
+    const {from, to, step, isTrailing} = shown;
+    const time = from + part * (to - from);
+    const start = isTrailing ? to - Math.ceil((to - time) / step) * step : barStart(time, step);
+    return [start, isTrailing ? start + step : barEnd(start, step)];
   }
   if (select) selectByDragging(area, intervalAt, select);
 
@@ -180,22 +184,25 @@ export function makeLineChart(box, select) {
     if (!shown) return;
     const {left, width} = area.getBoundingClientRect();
     const x = event.clientX - left;
-    const time = shown.from + (x / width) * (shown.to - shown.from);
-    const starts = shown.series.flatMap(({points}) => [...points.keys()]);
-    const start = shown.isMissingZero
+    const pixel = (shown.to - shown.from) / width;
+    const time = shown.from + x * pixel + (shown.isTrailing ? shown.step : 0);
+    // An interval can be narrower than a pixel.
+    const reach = Math.max(1.05 * shown.step, pixel);
+    const keys = shown.series.flatMap(({points}) => [...points.keys()]);
+    const key = shown.isMissingZero
       ? intervalAt(event)[0]
-      : Math.max(...starts.filter(start => start <= time && time < start + 1.05 * shown.step));
-    const found = shown.series.filter(({points}) => shown.isMissingZero || points.has(start));
+      : Math.max(...keys.filter(key => key <= time && time < key + reach));
+    const found = shown.series.filter(({points}) => shown.isMissingZero || points.has(key));
     tip.hidden = !found.length;
     if (tip.hidden) return;
     tip.replaceChildren(
-      make('b', {}, clock(start, {seconds: shown.step % minute > 0})),
+      make('b', {}, clock(key, {seconds: shown.isTrailing || shown.step % minute > 0})),
       ...found.map(one =>
         make(
           'div',
           {},
           seriesLabel(one),
-          make('span', {class: 'count'}, formatNumber(one.points.get(start) ?? 0)),
+          make('span', {class: 'count'}, formatNumber(one.points.get(key) ?? 0)),
         ),
       ),
     );

@@ -60,6 +60,13 @@ export const exactDuration = ms =>
     ['s', second],
     ['ms', 1],
   ]);
+
+const kUnits = {ms: 1, s: second, m: minute, h: hour, d: day, w: 7 * day, y: 365 * day};
+
+// Converts a duration of a rule or of LogQL, such as 1h30m.
+export const millisecondsOf = text =>
+  sum([...text.matchAll(/([\d.]+)(ms|[smhdwy])/g)].map(([, count, unit]) => count * kUnits[unit]));
+
 export const exactBytes = n =>
   exactly(n, [
     ['TiB', 2 ** 40],

@@ -1,13 +1,14 @@
 // Recognizes LogQL (docs/logql.md), and runs it through the node's Loki API.
 
 import {get, queryOf} from '../lib/api.js';
-import {plural, second} from '../lib/format.js';
-import {isoTime} from '../lib/time.js';
+import {exactDuration, millisecondsOf, plural, second} from '../lib/format.js';
+import {isoTime, now} from '../lib/time.js';
 import {kStageExamples, masked} from './query.js';
 import {noteOutage} from './records.js';
 import {isPartial} from './state.js';
 
 const kLinesMax = 1000; // the user is told if there are more
+const kPointsMax = 11000; // of a series; the nodes reject more
 
 // These match masked text, in which a quoted string consists of '_'.
 const kSelector = /^[\s(]*\{\s*(?:[\w.-]+\s*(?:=~?|![=~])\s*_[^{}]*)?\}\s*/;
@@ -68,12 +69,32 @@ function tableOfSeries(series, step) {
   );
   const labels = textColumns(names.map(columnOf));
   const columns = [{name: '_time', type: 'time'}, ...labels, {name: '_value', type: 'number'}];
-  return {rows, columns, warnings: [], step};
+  return {rows, columns, warnings: [], step, isTrailing: true};
+}
+
+// Returns the times at which a metric query is evaluated: from `start` to `to`, every `step`.
+// A point sees only the range before it, such as [5m], so a longer step would skip records, and a
+// point in the future would make a lasting problem appear to have ended.
+function gridOf(query, {from, to, step: barWidth}) {
+  const ranges = [...masked(query).matchAll(/\[\s*(\d[\w.]*)\s*\]/g)];
+  if (!ranges.length) return {start: from, to, step: barWidth, warnings: []};
+  const shortest = Math.min(...ranges.map(([, text]) => millisecondsOf(text)));
+  const present = Math.floor(now() / second) * second;
+  if (from < present) to = Math.min(to, present);
+  const finest = Math.ceil((to - from) / kPointsMax / second) * second;
+  const step = Math.max(finest, Math.min(barWidth, shortest));
+  const warning =
+    `incomplete: the points are ${exactDuration(step)} apart, so [${exactDuration(shortest)}] ` +
+    'skips records; use a longer range in the query, or a shorter time range';
+  const start = to - (Math.ceil((to - from) / step) - 1) * step;
+  return {start, to, step, warnings: step > shortest ? [warning] : []};
 }
 
 // Returns a table as in results.js: the newest lines of the range, or a row for each point.
-export async function readLogql(query, {from, to, step}, signal) {
-  const range = {start: isoTime(from), end: isoTime(to), step: step / second};
+export async function readLogql(query, chart, signal) {
+  const {from} = chart;
+  const {start, to, step, warnings: gaps} = gridOf(query, chart);
+  const range = {start: isoTime(start), end: isoTime(to), step: step / second};
   const path = `loki/api/v1/query_range${queryOf({query, ...range, limit: kLinesMax + 1})}`;
   const headers = {'X-Lignum-Partial': isPartial(), 'X-Lignum-Require-Streams': true};
   const response = await get(path, signal, headers).catch(error => {
@@ -82,6 +103,6 @@ export async function readLogql(query, {from, to, step}, signal) {
   const {data, warnings = []} = await response.json();
   const table =
     data.resultType === 'streams' ? tableOfLines(data.result) : tableOfSeries(data.result, step);
-  table.warnings.push(...warnings);
+  table.warnings.push(...gaps, ...warnings);
   return {...table, from, to};
 }

@@ -19,6 +19,7 @@ const kResultRecordsMax = 1000; // the same for records and patterns
 export const kResultPage = 200; // rows rendered at first, and added by "Show more"
 // For the tabs 'result' and 'patterns': {request, at, ms, table, error, shown}. A table is
 // {rows, columns, warnings, hints, records, step, from, to}; without columns, its rows are records.
+// With `isTrailing`, the time of a row is the end of its interval, not the start.
 export const results = new Map();
 export const shownTable = () => results.get(activeTab())?.table;
 

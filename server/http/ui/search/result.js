@@ -1,7 +1,7 @@
 // The tabs Result and Patterns.
 
 import {$, canHover, icon, iconButton, make, makeSvg, updateChildren} from '../lib/dom.js';
-import {formatNumber, plural, second, stripAnsi} from '../lib/format.js';
+import {exactDuration, formatNumber, plural, second, stripAnsi} from '../lib/format.js';
 import {clock} from '../lib/time.js';
 import {addTerm, chooseTab, removeTerm} from '../model/actions.js';
 import {fieldsText, listedMessage} from '../model/columns.js';
@@ -242,7 +242,8 @@ function resultStatus({table, error}) {
   const rows = plural(table.rows.length, activeTab() === 'patterns' ? 'pattern' : 'row');
   const asOf = isLive() ? `, as of ${clock(results.get(activeTab()).at)}` : '';
   const source = state.isLogql ? '' : ` from ${plural(table.records, 'record')}`;
-  return `${rows}${source} · ${timeText()}${asOf}`;
+  const step = table.isTrailing ? ` · a point every ${exactDuration(table.step)}` : '';
+  return `${rows}${source}${step} · ${timeText()}${asOf}`;
 }
 
 function showResult() {

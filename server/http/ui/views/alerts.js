@@ -2,7 +2,7 @@
 
 import {call, getJson, pathTo, queryOf} from '../lib/api.js';
 import {make, showToast} from '../lib/dom.js';
-import {formatCount, formatNumber, hour, plural, second} from '../lib/format.js';
+import {formatCount, formatNumber, hour, millisecondsOf, plural, second} from '../lib/format.js';
 import {refusal} from '../lib/session.js';
 import {clock, fullTime, isoTime, now} from '../lib/time.js';
 import {showRuleEditor} from './alert_editor.js';
@@ -13,7 +13,6 @@ import {
   managingSet, notice, pageOf, perform, searchAddress, soft, table, timeAgo, viewAddress, watch,
   watchList,
 } from './parts.js';
-import {millisecondsOf} from './threshold.js';
 
 const kAllAlerts = ['#/alerts', 'Alerts'];
 // In the order of urgency.

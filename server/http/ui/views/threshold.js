@@ -1,14 +1,8 @@
 // Suggests the threshold of a new alert rule from its back-tests.
 
 import {call, queryOf} from '../lib/api.js';
-import {day, formatNumber, hour, minute, roundedUp, second, sum} from '../lib/format.js';
+import {formatNumber, hour, millisecondsOf, minute, roundedUp} from '../lib/format.js';
 import {isoTime, now} from '../lib/time.js';
-
-const kUnits = {ms: 1, s: second, m: minute, h: hour, d: day, w: 7 * day};
-
-// Converts a duration of a rule, such as 1h30m.
-export const millisecondsOf = text =>
-  sum([...text.matchAll(/([\d.]+)(ms|[smhdw])/g)].map(([, count, unit]) => count * kUnits[unit]));
 
 // Returns the value that the busiest series exceeds for this share of the time. The points from
 // `since` to `until` are left out, and a step without a point counts as 0.
