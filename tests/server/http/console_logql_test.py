@@ -98,24 +98,33 @@ class TestLogql:
         page.expect_texts("#rows .msg", ["path=/cart status=502"])
         page.expect_texts("#language, #filter-error", [])
 
-    def test_text_that_is_valid_in_both_languages_stays_native(self, page):
-        page.show("#streams=jobs")
+    def test_selector_is_logql_and_finds_records_by_their_label_names(self, node, page):
+        node.logctl("append", "otel", "--create", "-F", "service.name=checkout", stdin="paid\n")
+        page.show("#streams=web")
+        enter(page, '{service_name="checkout"}')
+        page.expect_texts(LINES, ["paid"])
+
+    def test_native_query_stays_native_until_its_selector_changes(self, page):
+        page.show("#streams=web")
         enter(page, '{app="shop"}')
-        page.expect_texts("#rows .msg", ["path=/mail status=503"])
-        page.click("#language-button")
         page.expect(f"texts('{LINES}').length", 3)
         page.click("#language-button")
-        page.expect_texts("#rows .msg", ["path=/mail status=503"])
+        page.expect("texts('#rows .msg').length", 2)
+        enter(page, '{app="shop"} cart')
+        page.expect_texts("#rows .msg", ["path=/cart status=502"])
+        page.show(page.run("location.hash"))
+        page.expect_texts("#rows .msg", ["path=/cart status=502"])
+        enter(page, '{app=~"shop"}')
+        page.expect(f"texts('{LINES}').length", 3)
 
-    def test_only_what_cannot_be_native_is_taken_for_logql(self, page):
-        logql = ['{stream="web"}', '{a="b"}|="x"', '{a=~"b"} != "x"', '{a="b"} | json | n > 1',
+    def test_only_a_selector_or_a_range_function_is_taken_for_logql(self, page):
+        logql = ['{stream="web"}', '{a="b"}|="x"', '{a=~"b"} != "x"', '{a="b"} | json',
                  '{a=`b`} | pattern "<x>"', 'quantile_over_time(0.9, {a="b"} | unwrap n [1m])',
                  '{} | stream="audit"']
-        native = ['{a="b"}', '{a="b"} | json | top 10 c', '{stream="stderr"}', '{"id":7}',
-                  '{a="b"} get|set', '{a="b"} || c', '"rate({a})"', 'rate limit', '{a="|="} x']
+        native = ['{"id":7}', '"rate({a})"', 'rate limit', 'timeout {a="b"}']
         page.show("#streams=web")
         page.expose_modules()
-        assert page.run(f"{json.dumps(logql + native)}.filter(isOnlyLogql)") == logql
+        assert page.run(f"{json.dumps(logql + native)}.filter(mayBeLogql)") == logql
 
     def test_comments_of_a_pasted_query_end_with_their_lines(self, page):
         page.show("#streams=web")

@@ -3,7 +3,7 @@
 import {get, queryOf} from '../lib/api.js';
 import {exactDuration, millisecondsOf, plural, second} from '../lib/format.js';
 import {isoTime, now} from '../lib/time.js';
-import {kStageExamples, masked} from './query.js';
+import {masked} from './query.js';
 import {noteOutage} from './records.js';
 import {isPartial} from './state.js';
 
@@ -16,19 +16,9 @@ const kRangeFunction = /\b(?:\w+_over_time|(?:bytes_)?rate|rate_counter)\s*\([^{
 
 export const mayBeLogql = text => [kSelector, kRangeFunction].some(re => re.test(masked(text)));
 
-// A text such as {host="web1"} | json is also a native query, and remains one. This is true for
-// those that the native language would reject, and for a selector that names a stream, which it
-// would take for a field. The agents of containers do send such a field, with stdout or stderr.
-export function isOnlyLogql(text) {
-  const mask = masked(text);
-  const [selector] = mask.match(kSelector) || [];
-  if (!selector) return kRangeFunction.test(mask);
-  if (/[{,]\s*stream\s*[=!]/.test(selector) && !/["`]std(out|err)["`]/.test(text)) return true;
-  const rest = mask.slice(selector.length);
-  if (/^(![=>]|!~\s)/.test(rest)) return true;
-  const stages = /^\|[^|]/.test(rest) ? [...rest.matchAll(/(?<!\|)\|(?!\|)\s*(\w*)/g)] : [];
-  return stages.some(([, name]) => !Object.hasOwn(kStageExamples, name.toLowerCase()));
-}
+// Returns the selector with which a text begins, or an empty string.
+export const selectorOf = text =>
+  text.slice(0, masked(text).match(kSelector)?.[0].length ?? 0).trim();
 
 // In a single line, a comment would swallow the rest of the query.
 export function inOneLine(text) {

@@ -4,7 +4,7 @@ import {$, make, narrow} from '../lib/dom.js';
 import {go, useQuery} from '../model/actions.js';
 import {chart, mostFrequentFirst} from '../model/counts.js';
 import {countValues, fieldNames, fields, isCountedOnServer, withStream} from '../model/fields.js';
-import {inOneLine, isOnlyLogql, mayBeLogql} from '../model/logql.js';
+import {inOneLine, mayBeLogql, selectorOf} from '../model/logql.js';
 import {kStageExamples, masked, quoted, quotedName, stagesOf, termsOf} from '../model/query.js';
 import {current} from '../model/reading.js';
 import {labelOf} from '../model/records.js';
@@ -38,11 +38,16 @@ watch(['address'], () => {
 });
 $('language-button').onclick = () => go({query: state.query, isLogql: !state.isLogql, at: null});
 
-const isTypedLogql = text => isOnlyLogql(text) || (state.isLogql && mayBeLogql(text));
+// A selector is also a native query, but there it names fields and not labels, so one from Grafana
+// would silently miss records. It remains native only while the user edits such a native query.
+function isTypedLogql(text) {
+  const kept = !state.isLogql && selectorOf(state.query);
+  return mayBeLogql(text) && !(kept && kept === selectorOf(text));
+}
 
 $('filter').addEventListener('paste', event => {
   const text = inOneLine(event.clipboardData.getData('text'));
-  if (!isTypedLogql(text)) return;
+  if (!mayBeLogql(text)) return;
   event.preventDefault();
   document.execCommand('insertText', false, text);
 });
