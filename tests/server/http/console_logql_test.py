@@ -9,6 +9,7 @@ import pytest
 from tests.harness import JSON
 from tests.harness.browser import CHROMIUM
 from tests.server.http.nodes import start_with_admin
+from tests.server.http.pages import api
 
 pytestmark = pytest.mark.needs(CHROMIUM)
 
@@ -136,3 +137,17 @@ class TestLogql:
         }})(new DataTransfer())""")
         page.press("Enter")
         page.expect_texts(LINES, ["path=/pay status=200"])
+
+    @pytest.mark.parametrize("member, text, others", [
+        ("logql", 'sum(count_over_time({app="shop"}[1h]))\n  # raised\n  > 5000', {}),
+        ("query", "cart\nstatus>5000", {"streams": ["web"], "window": "5m", "above": 0})],
+        ids=["logql", "native"])
+    def test_editing_a_rule_keeps_the_lines_of_its_query(self, node, page, member, text, others):
+        api(node, "/v1/alerts", {"name": member, member: text, **others})
+        page.show(f"#/alerts/{member}?edit")
+        field = f"document.querySelector('[name={member}]')"
+        page.expect(f"{field}.value", text)
+        page.run(f"{field}.value = {field}.value.replace('5000', '6000')")
+        page.submit()
+        page.expect("location.hash", f"#/alerts/{member}")
+        assert api(node, f"/v1/alerts/{member}")[member] == text.replace("5000", "6000")

@@ -40,7 +40,7 @@ async function usualReceiver(receivers, signal) {
 // Parses "severity=page, team=shop". A value may contain commas and spaces.
 const labelsIn = text =>
   Object.fromEntries(
-    [...text.matchAll(/(\w+)=(.*?)(?:[,\s]+(?=\w+=)|,?$)/g)].map(match => match.slice(1)),
+    [...text.matchAll(/(\w+)=(.*?)(?:[,\s]+(?=\w+=)|,?$)/gs)].map(match => match.slice(1)),
   );
 
 function conditionFields(rule) {
@@ -166,7 +166,7 @@ function ruleIn(form, {annotations: {summary: _, ...annotations}}) {
 function ruleForm(rule, {receivers, isNew, backtest}) {
   const body = (...content) => make('div', {class: 'card-body'}, content);
   const source = rule.logql
-    ? textField('logql', 'LogQL query', {value: rule.logql, required: '', class: 'mono'})
+    ? textField('logql', 'LogQL query', {value: rule.logql, rows: 2, required: '', class: 'mono'})
     : make(
         'div',
         {class: 'field-row source'},

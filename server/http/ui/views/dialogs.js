@@ -4,6 +4,8 @@ import {HttpError} from '../lib/api.js';
 import {make} from '../lib/dom.js';
 import {sentence} from './parts.js';
 
+const kRowsMax = 12; // of a text area; it scrolls if it has more lines
+
 export function labeled(label, control, hint) {
   return make(
     'label',
@@ -14,19 +16,17 @@ export function labeled(label, control, hint) {
   );
 }
 
-// `attributes` are those of the input, and `hint`.
-export function textField(name, label, {hint, ...attributes} = {}) {
-  return labeled(
-    label,
-    make('input', {
-      name,
-      autocomplete: 'off',
-      autocapitalize: 'off',
-      spellcheck: 'false',
-      ...attributes,
-    }),
-    hint,
-  );
+// `attributes` are those of the input, and `hint`. An input would join the lines of its value, so
+// a value with several lines gets a text area, as does a field with `rows`.
+export function textField(name, label, {hint, value, ...attributes} = {}) {
+  const common = {name, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false'};
+  const lines = String(value).split('\n').length;
+  const rows = Math.min(kRowsMax, Math.max(lines, attributes.rows ?? 1));
+  const control =
+    rows > 1
+      ? make('textarea', {...common, ...attributes, rows}, value)
+      : make('input', {...common, ...attributes, value});
+  return labeled(label, control, hint);
 }
 
 // `options` maps values to labels.
