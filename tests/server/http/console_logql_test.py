@@ -52,6 +52,7 @@ class TestLogql:
         address = page.run("location.hash")
         page.show(address, node.add_user("reader", "--read", "jobs").key)
         page.expect_texts(LINES, ["/mail"])
+        page.expect_texts("#result-notes li", ["Only the streams that you may read were searched."])
         page.expect("document.getElementById('filter').value", ERRORS)
 
     def test_misspelled_stream_is_an_error(self, page):

@@ -76,6 +76,8 @@ export async function isTierChosen() {
   return tiered.some(matcherOf(state.streams));
 }
 
+export const kOnlyReadable = 'Only the streams that you may read were searched.';
+
 // Returns a sentence if the selection of streams may be why nothing was found, or else ''.
 export function selectionNote() {
   // Internal streams, such as __audit, are not listed.
@@ -85,7 +87,7 @@ export function selectionNote() {
   if (chosenStreams().some(name => may('read', name))) {
     // The link of a colleague with more permissions may have matched other streams.
     const isCovered = state.streams.split(',').every(pattern => may('read', pattern));
-    return isCovered ? '' : 'Only the streams that you may read were searched.';
+    return isCovered ? '' : kOnlyReadable;
   }
   return `No stream ${may('read', '*') ? '' : 'that you may read '}matches ${state.streams}.`;
 }

@@ -2,6 +2,7 @@
 
 import {$, canHover, icon, iconButton, make, makeSvg, updateChildren} from '../lib/dom.js';
 import {exactDuration, formatNumber, plural, second, stripAnsi} from '../lib/format.js';
+import {may} from '../lib/session.js';
 import {clock} from '../lib/time.js';
 import {addTerm, chooseTab, removeTerm} from '../model/actions.js';
 import {fieldsText, listedMessage} from '../model/columns.js';
@@ -16,7 +17,7 @@ import {
   activeTab, denied, filterTerms, hasResult, isLive, isStopped, kStopped, queryError, state,
   timeText, watch,
 } from '../model/state.js';
-import {chosenStreams, selectionNote, streams} from '../model/streams.js';
+import {chosenStreams, kOnlyReadable, selectionNote, streams} from '../model/streams.js';
 import {newPatterns, trendOf} from '../model/trends.js';
 
 const kCellMax = 500; // characters shown of a cell
@@ -260,7 +261,10 @@ function showResult() {
   const hasEnded = table || result.error || queryError || denied || isStopped;
   $('result').setAttribute('aria-busy', !hasEnded);
   $('result-status').textContent = resultStatus(result);
-  const note = table?.records === 0 && selectionNote();
+  // The Loki API does not tell whether a selector would have matched other streams.
+  const note = state.isLogql
+    ? table && !may('read', '*') && kOnlyReadable
+    : table?.records === 0 && selectionNote();
   $('result-notes').replaceChildren(
     note ? make('li', {}, note) : '',
     ...(table?.warnings || []).map(text => make('li', {class: 'warning'}, text)),
