@@ -152,3 +152,9 @@ class TestLogql:
         page.submit()
         page.expect("location.hash", f"#/alerts/{member}")
         assert api(node, f"/v1/alerts/{member}")[member] == text.replace("5000", "6000")
+
+    def test_key_for_an_alert_does_not_turn_logql_into_a_native_rule(self, page):
+        page.show(link(ERRORS))
+        page.expect_texts(LINES, ["/mail", "/cart"])
+        page.call("Input.dispatchKeyEvent", type="keyDown", key="a")
+        page.expect_texts("#toast", ["To alert on LogQL, use logctl alerts add NAME --logql"])

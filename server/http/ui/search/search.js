@@ -2,7 +2,7 @@
 // This module starts the views of its parts, passes the keyboard shortcuts to them, and copies the
 // link to what they show.
 
-import {$, make, narrow} from '../lib/dom.js';
+import {$, make, narrow, showToast} from '../lib/dom.js';
 import {second} from '../lib/format.js';
 import {now} from '../lib/time.js';
 import {chooseTab, go, showAddress, toggleLive} from '../model/actions.js';
@@ -30,6 +30,12 @@ import './queries.js';
 import './result.js';
 import './sidebar.js';
 import './streams.js';
+
+// The form creates only native rules, and would drop the stages of a LogQL query.
+function createAlert() {
+  if (state.isLogql) showToast('To alert on LogQL, use logctl alerts add NAME --logql');
+  else $('alert-link').click();
+}
 
 const keys = {
   '/': ['filter', () => $('filter').focus()],
@@ -70,7 +76,7 @@ const keys = {
   'v': ['choose columns', () => $('view-button').click()],
   'q': ['saved and recent searches', () => $('queries-button').click()],
   'd': ['download', () => $('download-button').click()],
-  'a': ['create an alert from this search', () => $('alert-link').click()],
+  'a': ['create an alert from this search', createAlert],
   '?': ['this list', () => $('help').showModal()],
 };
 for (const [key, [meaning]] of Object.entries(keys)) {
