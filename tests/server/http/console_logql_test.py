@@ -158,3 +158,11 @@ class TestLogql:
         page.expect_texts(LINES, ["/mail", "/cart"])
         page.call("Input.dispatchKeyEvent", type="keyDown", key="a")
         page.expect_texts("#toast", ["To alert on LogQL, use logctl alerts add NAME --logql"])
+
+    def test_rule_opens_in_the_search(self, node, page):
+        query = 'sum(count_over_time({app="shop"}[1h])) # lines\n> 2'
+        api(node, "/v1/alerts", {"name": "busy", "logql": query})
+        page.show("#/alerts/busy")
+        page.click("#console a[href^='#logql=']")
+        page.expect(f"texts('{VALUES}').at(-1)", "3")
+        page.expect("document.getElementById('filter').value", query.replace("# lines\n", ""))

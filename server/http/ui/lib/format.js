@@ -95,3 +95,9 @@ export function roundedUp(n) {
   const unit = 10 ** Math.floor(Math.log10(n));
   return unit * ([1, 1.2, 1.6, 2, 3, 4, 5, 6, 8].find(factor => unit * factor >= n) ?? 10);
 }
+
+// Joins the lines of a LogQL query, and removes its comments, which would swallow what follows.
+export function inOneLine(text) {
+  const kStringOrComment = /("(?:\\.|[^"\\])*"|`[^`]*`|\/\*[^]*?\*\/)|(?:#|\/\/).*/g;
+  return text.replace(kStringOrComment, '$1').replace(/\s*\n\s*/g, ' ');
+}

@@ -20,12 +20,6 @@ export const mayBeLogql = text => [kSelector, kRangeFunction].some(re => re.test
 export const selectorOf = text =>
   text.slice(0, masked(text).match(kSelector)?.[0].length ?? 0).trim();
 
-// In a single line, a comment would swallow the rest of the query.
-export function inOneLine(text) {
-  const kStringOrComment = /("(?:\\.|[^"\\])*"|`[^`]*`|\/\*[^]*?\*\/)|(?:#|\/\/).*/g;
-  return text.replace(kStringOrComment, '$1').replace(/\s*\n\s*/g, ' ');
-}
-
 const textColumns = names => names.map(name => ({name, type: 'text'}));
 
 function tableOfLines(streams) {

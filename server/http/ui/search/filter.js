@@ -1,10 +1,11 @@
 // The filter: its terms, its errors and its suggestions.
 
 import {$, make, narrow} from '../lib/dom.js';
+import {inOneLine} from '../lib/format.js';
 import {go, useQuery} from '../model/actions.js';
 import {chart, mostFrequentFirst} from '../model/counts.js';
 import {countValues, fieldNames, fields, isCountedOnServer, withStream} from '../model/fields.js';
-import {inOneLine, mayBeLogql, selectorOf} from '../model/logql.js';
+import {mayBeLogql, selectorOf} from '../model/logql.js';
 import {kStageExamples, masked, quoted, quotedName, stagesOf, termsOf} from '../model/query.js';
 import {current} from '../model/reading.js';
 import {labelOf} from '../model/records.js';

@@ -2,7 +2,9 @@
 
 import {call, getJson, pathTo, queryOf} from '../lib/api.js';
 import {make, showToast} from '../lib/dom.js';
-import {formatCount, formatNumber, hour, millisecondsOf, plural, second} from '../lib/format.js';
+import {
+  formatCount, formatNumber, hour, inOneLine, millisecondsOf, plural, second,
+} from '../lib/format.js';
 import {refusal} from '../lib/session.js';
 import {clock, fullTime, isoTime, now} from '../lib/time.js';
 import {showRuleEditor} from './alert_editor.js';
@@ -198,9 +200,9 @@ function ruleSummary(rule, set, refresh) {
   const {status} = rule;
   const isEditable = rule.editable !== false;
   const series = status.series.slice(0, kPageRows);
-  const search =
-    rule.streams &&
-    searchAddress({streams: rule.streams.join(','), q: rule.query, span: hour / second});
+  const source = rule.logql
+    ? {logql: inOneLine(rule.logql)}
+    : {streams: rule.streams.join(','), q: rule.query};
   return [
     heading({
       title: rule.name,
@@ -228,7 +230,7 @@ function ruleSummary(rule, set, refresh) {
         (rule.logql || rule.query) && copyable(rule.logql || rule.query, 'Copy the query'),
         ruleFacts(rule),
       ),
-      search && action('Open in search', search),
+      action('Open in search', searchAddress({...source, span: hour / second})),
     ),
     series.length > 0 &&
       card(rule.forget_after ? 'Sources' : 'Active series', [
