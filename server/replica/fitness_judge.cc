@@ -276,6 +276,7 @@ FitnessView FitnessJudge::judge(LocalFacts facts, WallTime now) {
   if (facts.gossips != facts_.gossips) known.clear();
   facts_ = std::move(facts);
   for (const NodeId node : facts_.peers) {
+    if (peers_.contains(node)) continue;
     // A new peer gets two more rounds, because an echo needs a report in each direction.
     peers_[node] = known.contains(node) ? std::move(known[node]) : Peer{.echoed = round_ + 2};
   }

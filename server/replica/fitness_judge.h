@@ -19,7 +19,7 @@ namespace lignum::server {
 
 // What a node knows without asking its peers.
 struct LocalFacts {
-  // The other members, and all groups of the cluster.
+  // The other members, which may be listed twice, and all groups of the cluster.
   std::vector<NodeId> peers{};
   std::vector<GroupId> groups{};
   // The groups that this node leads.

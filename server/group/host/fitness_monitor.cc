@@ -10,6 +10,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "raft/membership.h"
 #include "raft/output.h"
 #include "server/base/env.h"
 #include "server/group/host/host_context.h"
@@ -35,6 +36,19 @@ void log_verdict(const std::vector<net::UnfitReason>& reasons, Env& env) {
   if (worst == net::Unfit::kCordoned || worst == net::Unfit::kRecovering)
     return env.report(Severity::kInfo, "this node avoids leadership: " + text);
   env.report(Severity::kWarn, "this node is unfit: " + text + ". Run 'logctl status' for advice");
+}
+
+// Returns the other members of the group according to its log, which needs no commit. Empty for a
+// node that is still joining, whose log may name only the founders of the cluster.
+std::vector<NodeId> raft_peers_of(const HostedGroup& group) {
+  if (group.released() || group.group() == nullptr || group.group()->replica().halted()) return {};
+  const raft::Membership& membership = group.group()->replica().core().membership();
+  if (!membership.contains(group.self())) return {};
+  std::vector<NodeId> peers;
+  for (const ReplicaId& member : membership.members()) {
+    if (member.node != group.self().node) peers.push_back(member.node);
+  }
+  return peers;
 }
 
 }  // namespace
@@ -116,6 +130,9 @@ LocalFacts FitnessMonitor::facts() const {
     if (group.leads) found.leads.push_back({.group = id, .node = self, .term = *group.leads});
     if (id == kMetaGroup) found.restores_metadata = group.restoring;
   }
+  // After a crash, the table is empty or as old as the last checkpoint until this node hears the
+  // leader of group 0. Without peers, a node that cannot reach that leader would count as fit.
+  if (!judge_.started()) found.peers = raft_peers_of(*router.hosted_group(kMetaGroup));
   const Router::TablePtr table = router.table();
   if (table == nullptr) return found;
   for (const net::NodeRoute& node : table->nodes()) {

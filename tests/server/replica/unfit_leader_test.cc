@@ -82,6 +82,21 @@ TEST_F(UnfitLeader, TheThirdNodeLeadsWhileALinkIsBroken) {
   EXPECT_TRUE(cluster.wait([&] { return cluster.leader(kData) == first; }));
 }
 
+TEST_F(UnfitLeader, ACrashedNodeWithoutMetadataIsUnfitUntilGroupZeroMoves) {
+  const std::size_t leader = *cluster.leader(kMetaGroup);
+  const std::size_t crashed = (leader + 1) % 3;
+  cluster.kill(crashed);
+  cluster.advance(10 * kSecond);
+  cluster.cut(leader, crashed);
+  cluster.cut(crashed, leader);
+  ASSERT_TRUE(cluster.start(crashed));
+  ASSERT_TRUE(cluster.wait([&] { return fitness(crashed).view()->own.has(Unfit::kNoMetadata); }));
+  // The node has no checkpoint, so only its log names the peers.
+  EXPECT_THAT(cluster.node(crashed).host().router().table()->nodes(), ::testing::IsEmpty());
+  EXPECT_TRUE(cluster.wait([&] { return fitness(crashed).view()->started; }));
+  EXPECT_EQ(cluster.leader(kMetaGroup), (leader + 2) % 3);
+}
+
 TEST_F(UnfitLeader, AFullDiskEndsLeadership) {
   jepsen::SimDisk& disk = *cluster.cell(first).disk;
   disk.set_capacity(disk.used_bytes());
