@@ -105,6 +105,10 @@ void FitnessJudge::on_timeout(NodeId node) {
   peers_.at(node).steady_from = round_ + kDoubtRounds;
 }
 
+void FitnessJudge::on_gone(NodeId node) {
+  if (peers_.contains(node)) peers_.at(node).gone = round_;
+}
+
 void FitnessJudge::next_round(const std::vector<Duration>& delays,
                               const std::vector<Duration>& flushes) {
   const bool behind = confirmed_round_ < round_ &&
@@ -136,6 +140,20 @@ std::vector<const net::FitnessReport*> FitnessJudge::current_reports() const {
     if (peer.report && !is_silent(peer)) reports.push_back(&*peer.report);
   }
   return reports;
+}
+
+// A node that is cut off cannot ask, so it goes by how it lost its peers. One that had failed
+// earlier, has exited, or was itself at kRankOut is of no use to clients. If a majority fell silent
+// at the moment when the confirmations ended, the likely cause is this node's own network.
+bool FitnessJudge::majority_may_work() const {
+  const auto working = std::ranges::count_if(peers_, [this](const auto& each) {
+    const Peer& peer = each.second;
+    // The last report of a process may arrive just after the news of its exit.
+    return peer.report && peer.echoed >= confirmed_round_ - kSilentRounds &&
+           peer.echoed > peer.gone + 1 &&
+           NodeVerdict{.reasons = peer.report->reasons}.rank() < kRankOut;
+  });
+  return std::cmp_greater(2 * working, peers_.size() + 1);
 }
 
 // A peer that nobody reaches is down, which is not this node's fault. Otherwise a failed link
@@ -293,6 +311,7 @@ FitnessView FitnessJudge::judge(LocalFacts facts, WallTime now) {
   for (const net::FitnessReport* const report : current_reports())
     view.peers[report->from.node].reasons = report->reasons;
   if (!facts_.gossips) return view;
+  view.left_behind = view.own.rank() == kRankOut && majority_may_work();
   view.leaders = leaders();
   const auto since = std::exchange(leaderless_, {});
   if (!view.started || view.own.has(Unfit::kCutOff)) return view;

@@ -51,6 +51,8 @@ class FitnessJudge {
   void on_greeting(NodeId node);
   // A connection to `node` has timed out.
   void on_timeout(NodeId node);
+  // The process of `node` has ended.
+  void on_gone(NodeId node);
 
   // Returns the current verdict. May be called any number of times in a round.
   [[nodiscard]] FitnessView judge(LocalFacts facts, WallTime now);
@@ -72,10 +74,12 @@ class FitnessJudge {
   struct Peer {
     std::optional<net::FitnessReport> report{};
     MonotonicTime received{};
-    // The last rounds in which a report and a new echo arrived, and a connection timed out.
+    // The last rounds in which a report and a new echo arrived, a connection timed out, and the
+    // process ended.
     Round heard = kNever;
     Round echoed = kNever;
     Round timed_out = kNever;
+    Round gone = kNever;
     // The first round in which the link counts as having worked for a while.
     Round steady_from = 0;
     // For how many rounds in a row the link's failure has counted against this node.
@@ -92,6 +96,7 @@ class FitnessJudge {
   [[nodiscard]] bool is_silent(const Peer& peer) const;
   // The reports of the peers that are not silent.
   [[nodiscard]] std::vector<const net::FitnessReport*> current_reports() const;
+  [[nodiscard]] bool majority_may_work() const;
   void blame_links();
   void compare_speeds();
   // Returns the reasons that concern links and group 0.

@@ -50,6 +50,9 @@ struct FitnessView {
   bool started = true;
   // False if the peers may well share this node's trouble without saying so, as at feature level 1.
   bool comparable = true;
+  // This node is at kRankOut, and a majority of the nodes may well be working without it. Always
+  // false at feature level 1.
+  bool left_behind = false;
   // The groups whose leaders were heard of in the last 3 s, and those with none for 5 s. Both are
   // empty at feature level 1.
   std::map<GroupId, NodeId> leaders{};

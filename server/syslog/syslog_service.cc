@@ -25,6 +25,7 @@
 #include "raft/base/error.h"
 #include "server/base/env.h"
 #include "server/group/router.h"
+#include "server/replica/node_fitness.h"
 #include "server/settings/options.h"
 #include "server/syslog/connection_table.h"
 #include "server/syslog/counters.h"
@@ -44,6 +45,9 @@ namespace {
 constexpr std::chrono::milliseconds kConnectionsDrainMax{750};
 constexpr std::chrono::milliseconds kSyslogStopMax{2000};
 constexpr std::chrono::milliseconds kSessionTick{200};
+// Closing a connection can cost a message, so the node first waits this many seconds. A broken link
+// to the leader of group 0, for example, is bypassed sooner.
+constexpr int kTicksBeforeClosing = 5;
 
 std::size_t queue_bytes_for(const net::Budget& memory) {
   return std::clamp(memory.options().units / 16, std::size_t{1} << 20, std::size_t{64} << 20);
@@ -110,6 +114,7 @@ class SyslogService::Impl {
   }
 
   void on_tick() {
+    follow_fitness();
     constexpr int kTicksPerReport = 60;
     if (ticks_to_report_ > 0) --ticks_to_report_;
     if (ticks_to_report_ > 0) return;
@@ -123,16 +128,16 @@ class SyslogService::Impl {
     const auto left_of = [begun](std::chrono::milliseconds limit) {
       return limit - std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - begun);
     };
-    for (const auto& listener : listeners_) listener->drain();
-    for (const auto& listener : listeners_) {
+    close_ports();
+    for (const auto& listener : draining_) {
       if (!listener->wait_closed(left_of(kConnectionsDrainMax))) listener->stop();
     }
     udp_.reset();
-    for (const auto& listener : listeners_) {
+    for (const auto& listener : draining_) {
       static_cast<void>(listener->wait_closed(left_of(kSyslogStopMax)));
     }
     if (reactor_) reactor_->stop();
-    listeners_.clear();
+    draining_.clear();
     reactor_.reset();
     for (MessageWriter& writer : writers_) writer.begin_stop();
     for (MessageWriter& writer : writers_) writer.stop(begun + kSyslogStopMax);
@@ -147,6 +152,61 @@ class SyslogService::Impl {
 
  private:
   enum class Transport : std::uint8_t { kUdp, kTcp, kTls };
+
+  // The port for TCP or TLS.
+  struct Port {
+    Transport transport;
+    // As it was first bound, so that port 0 is resolved only once.
+    HostPort address;
+    // Null while the port is closed.
+    std::unique_ptr<net::Listener> listener;
+    bool failure_logged = false;
+  };
+
+  // Syslog has no replies, so a sender tries its next target only if the connection ends and new
+  // ones are refused. The queue is kept, and is stored when the node is back in contact.
+  void follow_fitness() {
+    std::erase_if(draining_, [](const auto& listener) { return listener->wait_closed({}); });
+    const NodeFitness& fitness = deps_.node.router.fitness();
+    if (ports_.empty() || fitness.stopping()) return;
+    if (!fitness.view()->left_behind) {
+      ticks_left_behind_ = 0;
+      for (Port& port : ports_) reopen(port);
+    } else if (++ticks_left_behind_ == kTicksBeforeClosing) {
+      close_ports();
+      deps_.logging.write(Severity::kWarn,
+                          "syslog: refusing connections while this node is out of contact with "
+                          "the cluster, so that senders use another node");
+    }
+  }
+
+  // Each connection is read until its sender closes it or pauses. A deadline would discard what
+  // waits in the socket while the queue is full.
+  void close_ports() {
+    for (Port& port : ports_) {
+      if (!port.listener) continue;
+      port.listener->drain();
+      draining_.push_back(std::move(port.listener));
+    }
+  }
+
+  // Another program may have taken the port. That is no reason to stop a node that has a queue and
+  // other clients, so the next tick tries again.
+  void reopen(Port& port) {
+    if (port.listener) return;
+    auto listener = start_listener(port.transport, port.address);
+    if (listener) {
+      port.listener = *std::move(listener);
+      port.failure_logged = false;
+      deps_.logging.write(
+          Severity::kInfo,
+          fmt::format("syslog: accepting connections on port {} again", port.address.port));
+    } else if (!std::exchange(port.failure_logged, true)) {
+      const std::string_view text = listener.error().message();
+      deps_.logging.write(Severity::kWarn, fmt::format("syslog: {}; retrying every second",
+                                                       text.substr(0, text.find(';'))));
+    }
+  }
 
   // Does nothing if `text`, the value of the transport's setting, is empty.
   Result<void> open(Transport transport, const std::string& text) {
@@ -176,6 +236,16 @@ class SyslogService::Impl {
       udp_ = std::make_unique<UdpReceiver>(context_);
       return udp_->start(address);
     }
+    TRY_ASSIGN(listener, start_listener(transport, address));
+    const std::uint16_t port = listener->port();
+    ports_.push_back({.transport = transport,
+                      .address = {.host = address.host, .port = port},
+                      .listener = std::move(listener)});
+    return port;
+  }
+
+  Result<std::unique_ptr<net::Listener>> start_listener(Transport transport,
+                                                        const HostPort& address) {
     // Parsing on the node's own reactors would delay Raft.
     if (!reactor_)
       reactor_ = std::make_unique<net::EventLoopPool>(
@@ -195,8 +265,7 @@ class SyslogService::Impl {
                              .one_way = true},
         reactor_->contexts(), std::bind_front(&Impl::make_session, this, transport));
     TRY(listener->start());
-    listeners_.push_back(std::move(listener));
-    return listeners_.back()->port();
+    return listener;
   }
 
   std::unique_ptr<net::Session> make_session(Transport transport, const net::ConnectionInfo& info,
@@ -243,10 +312,13 @@ class SyslogService::Impl {
   std::deque<MessageWriter> writers_;
   std::unique_ptr<UdpReceiver> udp_;
   std::unique_ptr<net::EventLoopPool> reactor_;
-  std::vector<std::unique_ptr<net::Listener>> listeners_;
+  std::vector<Port> ports_;
+  // The listeners of closed ports, until their last connection has ended.
+  std::vector<std::unique_ptr<net::Listener>> draining_;
   std::vector<std::string> addresses_;
   std::uint64_t reported_drops_ = 0;
   int ticks_to_report_ = 0;
+  int ticks_left_behind_ = 0;
   bool stopped_ = false;
 };
 

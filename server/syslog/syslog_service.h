@@ -44,7 +44,8 @@ class SyslogService {
 
   // Listens, and logs the addresses. Fails with kUnavailable, naming the setting.
   [[nodiscard]] Result<void> start();
-  // Called every second. Logs dropped messages, at most once a minute.
+  // Called every second. Closes or reopens the TCP and TLS ports according to the node's fitness,
+  // and logs dropped messages, at most once a minute.
   void on_tick();
   // Stops receiving and appends what was received, which takes at most two seconds. The node must
   // still be serving. Idempotent.

@@ -34,7 +34,7 @@ set_tests_properties(
   audit_Outages audit_coverage backup_s3 tier_console tier_s3
   client_install compaction disk_limit_load elasticsearch.PythonClient elasticsearch.Rsyslog
   elasticsearch.JavaClient elasticsearch.NodeClients ingest_rules.Cluster ingest_rules.Retries
-  syslog.Senders tutorial
+  syslog.CutOff syslog.Senders tutorial
   elasticsearch.SyslogNg follow_namespaces follow_pods forwarding group_reader_KafkaClients
   group_reader_Resuming http_certificate_expiry http_console http_console_features http_counts
   http_isolation http_loki_limits_of_counts http_loki_limits_of_memory http_many_streams

@@ -86,6 +86,10 @@ void FitnessMonitor::on_timeout(NodeId node) {
   env_.post([this, node] { judge_.on_timeout(node); });
 }
 
+void FitnessMonitor::on_gone(NodeId node) {
+  env_.post([this, node] { judge_.on_gone(node); });
+}
+
 void FitnessMonitor::renew_lease() {
   shared_.router.on_meta([this](MetaGroup& meta) {
     meta.refresh_users([this] {

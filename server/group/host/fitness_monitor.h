@@ -32,6 +32,7 @@ class FitnessMonitor {
   void on_report(net::FitnessReport report);
   void on_greeting(NodeId node);
   void on_timeout(NodeId node);
+  void on_gone(NodeId node);
 
  private:
   struct GroupFacts {

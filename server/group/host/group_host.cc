@@ -202,6 +202,7 @@ void GroupHost::unreachable(NodeId node) {
 
 void GroupHost::gone(NodeId node) {
   for (HostedGroup* const hosted_group : hosted_groups()) hosted_group->gone(node);
+  fitness_->on_gone(node);
 }
 
 void GroupHost::timed_out(NodeId node) { fitness_->on_timeout(node); }

@@ -337,17 +337,51 @@ class TestOutages:
         sender.start()
         cluster.callback(done.set)
         wait_for_progress()
-        for peer in peers:
-            freeze(peer.process)
+        # The node sees this exit, so it knows that no majority is left, and keeps its senders.
+        peers[1].kill()
+        freeze(peers[0].process)
         node.wait_for_log("messages are waiting to be stored")
         peers[0].process.send_signal(signal.SIGCONT)
-        peers[1].process.kill()
         wait_for_progress()
         node.add_admin()
         wait_for_progress()
         done.set()
         sender.join()
         expect_lines_in_order(node, "syslog-outage", len(sent))
+
+
+class TestCutOff:
+    @pytest.fixture
+    def node(self, cluster):
+        return start(cluster, admin=False)
+
+    def test_ports_close_and_reopen_and_the_queue_is_kept(self, cluster, node, dial):
+        peers = [cluster.start_node() for _ in range(2)]
+        cluster.wait_until_replicated()
+        connection = dial()
+        connection.sendall(messages("cut", range(10)))
+        wait_for_records(node, "syslog-cut", 10)
+        # Nothing shows when the peers' first fitness reports have arrived.
+        time.sleep(3)
+        # To the node, this looks like a failure of its own network.
+        for peer in peers:
+            freeze(peer.process)
+        connection.sendall(messages("cut", range(10, 20)))
+        assert connection.recv(1) == b""
+        connection.close()
+        node.wait_for_log("syslog: refusing connections")
+        for transport in "tcp", "tls":
+            with pytest.raises(ConnectionError):
+                dial(transport)
+        with socket.create_server(address_of(node, "tcp")):
+            for peer in peers:
+                peer.process.send_signal(signal.SIGCONT)
+            node.wait_for_log("retrying every second")
+            expect_lines_in_order(node, "syslog-cut", 20)
+        for transport, first in ("tcp", 20), ("tls", 30):
+            node.wait_for_log(f"connections on port {syslog_port(node, transport)} again")
+            dial(transport).sendall(messages("cut", range(first, first + 10)))
+            expect_lines_in_order(node, "syslog-cut", first + 10)
 
 
 def recipe(node, marker):

@@ -67,6 +67,7 @@ class Judges : public ::testing::Test {
     for (auto& [id, node] : nodes) ranks += node.judge ? std::to_string(node.fitness.rank()) : "-";
     return ranks;
   }
+  bool left_behind(std::uint32_t id) { return nodes[id].fitness.view()->left_behind; }
   net::UnfitReason worst(std::uint32_t id) { return nodes[id].fitness.view()->own.reasons.at(0); }
 
   std::map<std::uint32_t, Node> nodes;
@@ -124,6 +125,51 @@ TEST_F(Judges, AnIsolatedNodeIsCutOff) {
   nodes[2].confirmed = false;
   EXPECT_EQ(run(7), "030");
   EXPECT_EQ(worst(2).cause, Unfit::kCutOff);
+}
+
+TEST_F(Judges, AnIsolatedNodeIsLeftBehindUntilItIsConfirmed) {
+  form();
+  cut = {{1, 2}, {2, 1}, {2, 3}, {3, 2}};
+  nodes[2].confirmed = false;
+  EXPECT_EQ(run(100), "030");
+  EXPECT_TRUE(left_behind(2));
+  EXPECT_FALSE(left_behind(1));
+  cut.clear();
+  nodes[2].confirmed = true;
+  run(3);
+  EXPECT_FALSE(left_behind(2));
+}
+
+TEST_F(Judges, TheSurvivorOfSuccessiveFailuresIsNotLeftBehind) {
+  form();
+  nodes[2].judge.reset();
+  run(10);
+  nodes[3].judge.reset();
+  nodes[1].confirmed = false;
+  EXPECT_EQ(run(10), "3--");
+  EXPECT_FALSE(left_behind(1));
+  // Neither is a node that starts before the others.
+  start(1);
+  EXPECT_EQ(run(20), "3--");
+  EXPECT_FALSE(left_behind(1));
+}
+
+TEST_F(Judges, ANodeWhosePeerHasExitedIsNotLeftBehind) {
+  form();
+  nodes[2].judge.reset();
+  nodes[3].judge.reset();
+  nodes[1].judge->on_gone(NodeId(2));
+  nodes[1].confirmed = false;
+  EXPECT_EQ(run(10), "3--");
+  EXPECT_FALSE(left_behind(1));
+}
+
+TEST_F(Judges, NeitherHalfOfAnEvenSplitIsLeftBehind) {
+  form(4);
+  cut = {{1, 3}, {1, 4}, {2, 3}, {2, 4}};
+  for (auto& [id, node] : nodes) node.confirmed = false;
+  EXPECT_EQ(run(10), "3333");
+  for (const auto& [id, node] : nodes) EXPECT_FALSE(left_behind(id)) << id;
 }
 
 TEST_F(Judges, AFlappingNodeAvoidsTrafficBetweenItsOutages) {
