@@ -160,7 +160,7 @@ Result<net::StreamSettings> requested_stream(const PlanStep& step) {
 }
 
 Result<ObjectsByName> fetch_streams(Session& session) {
-  TRY_ASSIGN(streams, current_streams(session.client));
+  TRY_ASSIGN(streams, session.client.list_streams());
   ObjectsByName objects;
   for (const StreamDescription& stream : streams) objects[stream.name] = stream_members(stream);
   return objects;
@@ -635,13 +635,6 @@ void note_if_managed(Session& session, const std::string& list, const std::strin
   session.terminal.status(
       fmt::format("it is managed by the set '{}', so 'logctl apply' may undo this",
                   text_member(*marker, "set")));
-}
-
-Result<std::vector<StreamDescription>> current_streams(Client& client) {
-  TRY_ASSIGN(streams, client.list_streams());
-  if (streams.empty() || !streams.front().unconfirmed) return streams;
-  return fail(Errc::kUnavailable,
-              "the node cannot confirm its list of streams; see 'logctl cluster status'");
 }
 
 Result<StreamPreview> preview_stream(Client& client, const std::string& name,

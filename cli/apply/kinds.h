@@ -7,7 +7,6 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <vector>
 
 #include "cli/apply/plan.h"
 #include "cli/config/session.h"
@@ -26,8 +25,6 @@ namespace lignum::cli {
 // Errors are ignored, because the change has already succeeded.
 void note_if_managed(Session& session, const std::string& list, const std::string& name);
 
-// Like Client::list_streams(), but fails with kUnavailable if the list may be out of date.
-[[nodiscard]] Result<std::vector<StreamDescription>> current_streams(Client& client);
 struct StreamPreview {
   StreamDescription stream;
   // The limits that would delete records without a wait.

@@ -323,9 +323,11 @@ void print(const Session& session, const ClusterChange& change, ListFormat forma
 Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) {
   TRY_ASSIGN(members, session.client.members());
   TRY_ASSIGN(own, session.client.stat());
-  TRY_ASSIGN(streams, session.client.list_streams());
+  TRY_ASSIGN(streams, session.client.list_known_streams());
   session.terminal.status(
       fmt::format("watching {}; press Ctrl-C to stop", with_count(members.size(), "node")));
+  if (!streams.empty() && streams.front().unconfirmed)
+    session.terminal.status("the list of streams may be out of date");
   ClusterChanges changes;
   const ClientOptions access = session.global.access.client();
   ChangeWait wait(own.cluster_id, access);
@@ -339,7 +341,7 @@ Outcome run_cluster_watch(Session& session, const ClusterWatchOptions& options) 
     const auto client = wait.next(members);
     if (!client) continue;
     if (auto now = (*client)->members()) members = *std::move(now);
-    if (auto now = (*client)->list_streams()) streams = *std::move(now);
+    if (auto now = (*client)->list_known_streams()) streams = *std::move(now);
   }
   return ExitCode::kInterrupted;
 }

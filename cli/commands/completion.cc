@@ -71,7 +71,7 @@ std::vector<std::string> known_names(NameKind kind, const Runtime& runtime) {
     return names;
   }
   for (const StreamDescription& stream :
-       (*client)->list_streams().value_or(std::vector<StreamDescription>())) {
+       (*client)->list_known_streams().value_or(std::vector<StreamDescription>())) {
     names.push_back(stream.name);
   }
   return names;

@@ -13,7 +13,6 @@
 #include <string_view>
 #include <vector>
 
-#include "cli/apply/kinds.h"
 #include "cli/commands/command.h"
 #include "cli/commands/command_list.h"
 #include "cli/config/flag_value.h"
@@ -76,7 +75,7 @@ Result<std::string> kubernetes_path(std::string_view kind, std::string_view name
 // One without streams has nothing to evict, and its first user records that this step is done.
 Result<void> limit_new_cluster(Session& session, const std::string& limit) {
   TRY_ASSIGN(users, session.client.list_users());
-  TRY_ASSIGN(streams, current_streams(session.client));
+  TRY_ASSIGN(streams, session.client.list_streams());
   if (!users.empty() || !streams.empty()) return {};
   const std::string name(kDiskDefaultSetting);
   const auto stored = put_document(session.client, DocumentKind::kSetting, name, {{"value", limit}},

@@ -158,8 +158,8 @@ Outcome run_logql(Session& session, const LogqlRead& read) {
   net::MemoryMeter& memory = net::MemoryMeter::unlimited();
   logql::QueryRunner runner(session.client, memory, {.now = read.now, .observe = observe});
   runner.set_missing_shards(read.options.missing_shards);
-  TRY_ASSIGN(query, logql::loki_query(session.client, read.text, memory));
-  TRY(logql::require_streams(session.client, query));
+  TRY_ASSIGN(query, logql::loki_query(session.client, read.text, memory, runner.missing_shards()));
+  TRY(logql::require_streams(session.client, query, runner.missing_shards()));
   TRY(query.metric ? print_logql_series(session, runner, query, read)
                    : print_logql_lines(session, runner, query, read));
   return finish_read(session, read.options, ExitCode::kOk);

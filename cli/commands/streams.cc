@@ -355,7 +355,7 @@ Result<std::vector<StreamDescription>> streams_to_set(Session& session,
     TRY_ASSIGN(stream, session.client.describe_stream(options.stream));
     return std::vector{std::move(stream)};
   }
-  TRY_ASSIGN(streams, current_streams(session.client));
+  TRY_ASSIGN(streams, session.client.list_streams());
   const net::StreamSettings& settings = options.settings;
   const bool skips_compacted = settings.shards ||
                                gives_setting_that(net::SettingEffect::kDeletes, settings) ||
@@ -478,7 +478,7 @@ std::vector<std::string> list_cells(const StreamDescription& stream, Zone zone) 
 
 Outcome run_streams_list(Session& session, const StreamsListOptions& options) {
   TRY_ASSIGN(streams, options.deleted ? session.client.list_deleted_streams()
-                                      : session.client.list_streams());
+                                      : session.client.list_known_streams());
   const bool any_tiered = std::ranges::any_of(
       streams, [](const StreamDescription& stream) { return stream.local_retention.has_value(); });
   const auto row = [any_tiered](std::vector<std::string> cells) {

@@ -305,7 +305,7 @@ struct StreamDescription {
   std::vector<Shard> shards;
   // Set only by list_streams: the user has some permission on the stream, but not read permission.
   bool unreadable = false;
-  // Set only by list_streams: the node could not confirm that its list is current.
+  // Set only by list_known_streams: the list may be out of date.
   bool unconfirmed = false;
   // The topic settings that Kafka clients have set, by name (docs/reference/kafka.md).
   std::map<std::string, std::string> config{};
@@ -521,8 +521,12 @@ class Client {
   // Creates a stream. Fails with kInvalidArgument if the name is invalid.
   virtual Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) = 0;
   // Returns all streams in bytewise name order. A stream that is created or deleted concurrently
-  // may be omitted; every other stream is listed exactly once.
+  // may be omitted; every other stream is listed exactly once. Fails if no node can confirm its
+  // list with a quorum of the metadata group.
   virtual Result<std::vector<StreamDescription>> list_streams() = 0;
+  // Like list_streams(), but accepts a list that the nodes cannot confirm. That list is not empty,
+  // and all of its streams have `unconfirmed` set.
+  virtual Result<std::vector<StreamDescription>> list_known_streams() { return list_streams(); }
   virtual Result<StreamDescription> describe_stream(std::string_view name) = 0;
   // Fills in start, next, bytes and last_append (or `unavailable`) for every shard of `streams`,
   // which must come from list_streams(). Sends one request per 1,024 shards of a group.
@@ -565,6 +569,13 @@ class Client {
   // returns the old epoch shortly before ClientOptions::request_timeout. Epoch(0) returns the
   // current epoch immediately. Leader changes do not advance the epoch.
   virtual Result<Epoch> wait_for_change(Epoch known) = 0;
+  // Asks for an epoch that a quorum of the metadata group has confirmed, without blocking. Each
+  // call of the returned function waits for at most the given time, and returns nothing if the
+  // request is still running. Do not call it again after it has returned the result.
+  using PendingEpoch = std::function<std::optional<Result<Epoch>>(std::chrono::milliseconds)>;
+  virtual PendingEpoch request_confirmed_epoch() {
+    return [this](std::chrono::milliseconds) { return std::optional(wait_for_change(Epoch(0))); };
+  }
   // Removes a lost node from the cluster. Fails with kConflict if the node still responds.
   // Its replicas remain members of their groups until another node replaces them.
   virtual Result<void> remove_node(NodeId node) = 0;

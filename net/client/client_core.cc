@@ -403,6 +403,9 @@ void ClientCore::observe(const wire::Response& response, MonotonicTime now) {
 void ClientCore::learn(const Pending& pending, const CallResult& result, MonotonicTime now) {
   if (!result.error) {
     observe(result.response, now);
+    // A node with a hung disk keeps answering, but from stale metadata. The caller asks again.
+    if (result.response.list_streams().unconfirmed() && pending.call.address.empty())
+      leave_route(pending);
     return;
   }
   // The caller chose the node and the deadline, so the failure says nothing about the cached

@@ -48,7 +48,7 @@ class LokiSampler {
   Result<LokiQuery> resolved(LokiQuery query) {
     if (query.stream_conditions.empty()) return query;
     if (existing_.empty()) {
-      TRY_ASSIGN(streams, readable_streams(runner_.client()));
+      TRY_ASSIGN(streams, readable_streams(runner_.client(), runner_.missing_shards()));
       existing_ = std::move(streams);
     }
     query.fall_back_to_fields(existing_);

@@ -14,6 +14,7 @@
 
 #include "net/client/client.h"
 #include "net/client/tail/event_time_tail.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/client/tail/tail_query.h"
 #include "net/logql/labels.h"
@@ -50,8 +51,8 @@ TimeNs loki_timestamp(const ReadRecord& record) {
 
 // The result has no streams if the query selects none.
 Result<TailOptions> loki_tail_options(Client& client, const LokiQuery& query,
-                                      const LokiRange& range) {
-  TRY_ASSIGN(streams, loki_streams(client, query));
+                                      const LokiRange& range, MissingShards* missing) {
+  TRY_ASSIGN(streams, loki_streams(client, query, missing));
   TailOptions options{
       .streams = std::move(streams),
       .start = {.kind = TailStart::Kind::kTime, .time = range.start, .by_event_time = true},
@@ -72,16 +73,17 @@ LokiRange event_times_of(const TimestampRange& range) {
           .end = WallTime(divide_up(range.end, kNanosPerMs) * kMillisecond)};
 }
 
-Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryMeter& memory) {
+Result<LokiQuery> loki_query(Client& client, std::string_view text, net::MemoryMeter& memory,
+                             MissingShards* missing) {
   TRY_ASSIGN(query, read_logql(text, memory));
   if (query.stream_conditions.empty()) return query;
-  TRY_ASSIGN(names, readable_streams(client));
+  TRY_ASSIGN(names, readable_streams(client, missing));
   query.fall_back_to_fields(names);
   return query;
 }
 
-Result<std::vector<std::string>> readable_streams(Client& client) {
-  TRY_ASSIGN(known, client.list_streams());
+Result<std::vector<std::string>> readable_streams(Client& client, MissingShards* missing) {
+  TRY_ASSIGN(known, streams_to_search(client, missing));
   std::vector<std::string> names;
   for (StreamDescription& stream : known) {
     if (!stream.unreadable) names.push_back(std::move(stream.name));
@@ -89,8 +91,9 @@ Result<std::vector<std::string>> readable_streams(Client& client) {
   return names;
 }
 
-Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query) {
-  TRY_ASSIGN(known, readable_streams(client));
+Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query,
+                                              MissingShards* missing) {
+  TRY_ASSIGN(known, readable_streams(client, missing));
   std::vector<std::string> names;
   for (const std::string& stream : known) {
     TRY(pace_patterns(query.streams, stream));
@@ -103,9 +106,9 @@ Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& q
   return names;
 }
 
-Result<void> require_streams(Client& client, const LokiQuery& query) {
+Result<void> require_streams(Client& client, const LokiQuery& query, MissingShards* missing) {
   if (query.required_streams.empty()) return {};
-  TRY_ASSIGN(names, readable_streams(client));
+  TRY_ASSIGN(names, readable_streams(client, missing));
   std::ranges::sort(names);
   return query.check_streams(names, "you");
 }
@@ -131,7 +134,8 @@ Result<void> QueryRunner::drain(Tail& tail, const std::function<bool(const Tail:
 
 Result<void> QueryRunner::each_line(const LokiQuery& query, const Selection& selection,
                                     const LineVisitor& visit) {
-  TRY_ASSIGN(options, loki_tail_options(client_, query, event_times_of(selection.range)));
+  TRY_ASSIGN(options,
+             loki_tail_options(client_, query, event_times_of(selection.range), missing_shards()));
   if (options.streams.empty()) return {};
   options.missing_shards = missing_shards_;
   options.filter_stages = line_request(query);
@@ -158,7 +162,7 @@ Result<void> QueryRunner::each_line(const LokiQuery& query, const Selection& sel
 Result<void> QueryRunner::aggregate(const LokiQuery& query, const LokiRange& range,
                                     const CountBy& by,
                                     const std::function<Result<void>(const Tail::Item&)>& visit) {
-  TRY_ASSIGN(options, loki_tail_options(client_, query, range));
+  TRY_ASSIGN(options, loki_tail_options(client_, query, range, missing_shards()));
   if (options.streams.empty()) return {};
   options.missing_shards = missing_shards_;
   options.count = by;

@@ -58,17 +58,21 @@ struct LokiRange {
 [[nodiscard]] LokiRange event_times_of(const TimestampRange& range);
 
 // Parses a LogQL query, and resolves its `stream` conditions against the streams that exist now.
+// Here and below, `missing` is as for streams_to_search().
 [[nodiscard]] Result<LokiQuery> loki_query(Client& client, std::string_view text,
-                                           net::MemoryMeter& memory);
+                                           net::MemoryMeter& memory, MissingShards* missing);
 
 // Returns the names of the existing streams that the user may read.
-[[nodiscard]] Result<std::vector<std::string>> readable_streams(Client& client);
+[[nodiscard]] Result<std::vector<std::string>> readable_streams(Client& client,
+                                                                MissingShards* missing);
 
 // Returns those of them that a query selects.
-[[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query);
+[[nodiscard]] Result<std::vector<std::string>> loki_streams(Client& client, const LokiQuery& query,
+                                                            MissingShards* missing);
 
 // Applies LokiQuery::check_streams() to the streams that the user may read.
-[[nodiscard]] Result<void> require_streams(Client& client, const LokiQuery& query);
+[[nodiscard]] Result<void> require_streams(Client& client, const LokiQuery& query,
+                                           MissingShards* missing);
 
 // Runs the stages of the query. Returns nothing if the line does not match, or if `memory` has
 // refused a charge.
@@ -94,6 +98,7 @@ class QueryRunner {
   void set_missing_shards(std::shared_ptr<MissingShards> shards) {
     missing_shards_ = std::move(shards);
   }
+  [[nodiscard]] MissingShards* missing_shards() const { return missing_shards_.get(); }
   [[nodiscard]] std::optional<std::string> partial_warning() const {
     return missing_shards_ ? missing_shards_->warning() : std::nullopt;
   }

@@ -267,18 +267,18 @@ Result<std::vector<StreamDescription>> AuthorizedClient::local_streams() {
   return streams;
 }
 
-Result<std::vector<StreamDescription>> AuthorizedClient::visible_streams() {
+Result<std::vector<StreamDescription>> AuthorizedClient::list_visible(Listing listing) {
   listing_.clear();
   // Sending the list through a connection to this very node would cost more than many queries do.
-  // A node that lags still sends the request, which waits longer and reports a stale list as such.
+  // A node that lags still sends the request, which waits longer and can go to another node.
   listed_locally_ = confirm_metadata(authenticator_.node().router, 200 * kMillisecond);
   std::size_t listed = 0;
   const auto admit = [&](const StreamDescription& stream) {
     return admit_listed(stream, ++listed);
   };
   // The slot is kept while the next page is requested, because the pages are decoded on the
-  // client's thread, which all users share. Only the first page can wait for the metadata group.
-  auto streams = listed_locally_ ? local_streams() : list_admitted(admit);
+  // client's thread, which all users share.
+  auto streams = listed_locally_ ? local_streams() : list_admitted(admit, listing);
   watchdog_.release_slot();
   return streams;
 }
@@ -289,13 +289,21 @@ Result<std::vector<StreamDescription>> AuthorizedClient::list_deleted_streams() 
   const auto admit = [&](const StreamDescription& stream) {
     return admit_listed(stream, ++listed);
   };
-  auto streams = list_admitted(admit, /*deleted=*/true);
+  auto streams = list_admitted(admit, Listing::kDeleted);
   watchdog_.release_slot();
   return streams;
 }
 
 Result<std::vector<StreamDescription>> AuthorizedClient::list_streams() {
-  TRY_ASSIGN(streams, visible_streams());
+  return list_readable(Listing::kConfirmed);
+}
+
+Result<std::vector<StreamDescription>> AuthorizedClient::list_known_streams() {
+  return list_readable(Listing::kKnown);
+}
+
+Result<std::vector<StreamDescription>> AuthorizedClient::list_readable(Listing listing) {
+  TRY_ASSIGN(streams, list_visible(listing));
   std::vector<StreamDescription> readable;
   readable.reserve(streams.size());
   for (StreamDescription& stream : streams) {
@@ -312,6 +320,8 @@ Result<std::vector<StreamDescription>> AuthorizedClient::list_streams() {
       return std::unexpected(allowed.error());
     }
   }
+  // An empty list cannot say that it is unconfirmed.
+  if (readable.empty() && !streams.empty() && streams.front().unconfirmed) return list_streams();
   return readable;
 }
 
@@ -341,7 +351,7 @@ std::future<net::CallResult> AuthorizedClient::send_request_async(wire::Request 
                                                                   std::optional<ShardKey> shard,
                                                                   net::Retry retry,
                                                                   Payload payload) {
-  // The caller will wait for the reply. Only a listing keeps its slot; see visible_streams().
+  // The caller will wait for the reply. Only a listing keeps its slot; see list_visible().
   if (!request.has_list_streams()) watchdog_.release_slot();
   request.set_acts_for(user_);
   request.set_account(watchdog_.account());

@@ -63,9 +63,12 @@ class AuthorizedClient final : public net::AdminClient {
 
   // Returns the streams that the caller may read. Patterns are matched against this list.
   Result<std::vector<StreamDescription>> list_streams() override;
+  Result<std::vector<StreamDescription>> list_known_streams() override;
   Result<std::vector<StreamDescription>> list_deleted_streams() override;
-  // Returns the streams on which the caller has any permission.
-  [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams();
+  // Returns the streams on which the caller has any permission. The list may be unconfirmed.
+  [[nodiscard]] Result<std::vector<StreamDescription>> visible_streams() {
+    return list_visible(Listing::kKnown);
+  }
   // Releases the memory charged for the latest list of streams. Call it after freeing that list.
   void forget_streams() { listing_.clear(); }
 
@@ -95,6 +98,8 @@ class AuthorizedClient final : public net::AdminClient {
   [[nodiscard]] bool reaches_other_nodes() const override { return true; }
   // Charges and paces the stream with this number in a list.
   [[nodiscard]] Result<void> admit_listed(const StreamDescription& stream, std::size_t number);
+  [[nodiscard]] Result<std::vector<StreamDescription>> list_visible(Listing listing);
+  [[nodiscard]] Result<std::vector<StreamDescription>> list_readable(Listing listing);
   // Like visible_streams(), from this node's metadata.
   [[nodiscard]] Result<std::vector<StreamDescription>> local_streams();
 

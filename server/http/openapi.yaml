@@ -2246,6 +2246,9 @@ components:
           type: integer
           format: int64
           description: With `limit`, the number of matching streams.
+        unconfirmed:
+          type: boolean
+          description: The list may be out of date, because the metadata leader is unreachable.
         epoch:
           type: integer
           format: int64

@@ -160,8 +160,7 @@ void serve_list_streams(const Router& router, const AccessPolicy& access, const 
       stream.set_unreadable(!readable(stream.name()));
     respond(std::move(result));
   };
-  // The first page has waited already.
-  if (!call.request.list_streams().after().empty()) return list({});
+  // Every page waits, because the previous one may have come from another node.
   router.when_current_for(call.account.name, by, std::move(list));
 }
 

@@ -21,7 +21,7 @@ lignum_library(lignum_model_node FRONT_END SOURCES model_node.cc
   PUBLIC lignum_model_cluster lignum_rpc)
 
 lignum_test(client_tests SOURCES client/client_auth_test.cc client/client_test.cc
-  LIBRARIES lignum_model_node LABELS unit threads)
+  LIBRARIES lignum_model_node lignum_tail LABELS unit threads)
 
 lignum_test(logger_tests
   SOURCES client/log_queue_test.cc client/log_formatter_test.cc client/logger_test.cc

@@ -123,7 +123,15 @@ std::optional<ModelCluster::ModelReply> ModelCluster::handle(const wire::Request
     answer.response.mutable_init_producer()->set_producer_id(next_producer_++);
     return answer;
   }
+  if (request.has_list_streams()) {
+    wire::ListStreamsReply& reply = *answer.response.mutable_list_streams();
+    reply.set_unconfirmed(stale_);
+    for (const auto& [id, stream] : streams_) describe(id, *reply.add_streams());
+    return answer;
+  }
   if (request.has_resolve()) {
+    if (stale_ && request.resolve().linearizable()) return failure(request, Errc::kUnavailable);
+    answer.response.mutable_resolve()->set_epoch(streams_.size());
     resolve(request.resolve(), *answer.response.mutable_resolve());
     return answer;
   }

@@ -78,6 +78,8 @@ class ModelCluster {
   }
   // Sets the maximum number of streams per resolve reply; at least one.
   void set_page(int streams) { page_ = streams; }
+  // Makes the node behave as one that cannot confirm its metadata.
+  void set_stale() { stale_ = true; }
   // Sets the wall clock of all nodes.
   void set_wall(WallTime wall) { wall_ = wall; }
 
@@ -142,6 +144,7 @@ class ModelCluster {
   std::uint32_t access_version_ = 0;
   WallTime wall_ = WallTime(kSecond);
   int page_ = 1'000'000;
+  bool stale_ = false;
   std::uint64_t next_stream_ = 1;
   std::int64_t next_producer_ = 1;
 };

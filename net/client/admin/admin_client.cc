@@ -11,6 +11,7 @@
 #include <functional>
 #include <future>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -132,6 +133,23 @@ std::span<const RecordPosition> next_erase_part(std::span<const RecordPosition> 
   return records;
 }
 
+Result<void> admit_all(const StreamDescription& /*stream*/) { return {}; }
+
+// Returns a request that only a node with confirmed metadata answers. Other nodes refuse it, so the
+// usual retries find such a node. The reply has just the epoch, because no name sorts after "~".
+wire::Request confirmation_request() {
+  wire::Request request;
+  request.mutable_resolve()->set_after("~");
+  request.mutable_resolve()->set_linearizable(true);
+  return request;
+}
+
+Error unconfirmed_list_error() {
+  return {Errc::kUnavailable,
+          "the list of streams may be out of date, because the metadata leader cannot be reached; "
+          "see 'logctl status'"};
+}
+
 }  // namespace
 
 Result<wire::StreamInfo> AdminClient::resolve(std::string_view name) {
@@ -164,11 +182,42 @@ Result<StreamDescription> AdminClient::change_stream(std::string_view name, Stre
 }
 
 Result<std::vector<StreamDescription>> AdminClient::list_streams() {
-  return list_admitted([](const StreamDescription&) { return Result<void>(); });
+  return list_admitted(admit_all, Listing::kConfirmed);
+}
+
+Result<std::vector<StreamDescription>> AdminClient::list_known_streams() {
+  return list_admitted(admit_all, Listing::kKnown);
+}
+
+Result<wire::Response> AdminClient::list_page(const wire::Request& request, Listing listing) {
+  // ClientCore moves on after an unconfirmed page, but one node can be two of its endpoints.
+  constexpr int kAttemptsMax = 3;
+  TRY_ASSIGN(response, call(request));
+  for (int attempt = 1; attempt < kAttemptsMax && response.list_streams().unconfirmed();
+       ++attempt) {
+    if (listing == Listing::kKnown) {
+      if (!reaches_other_nodes()) break;
+      auto other = call(request);
+      if (!other) break;
+      response = *std::move(other);
+      continue;
+    }
+    // This outlasts an election, and leaves the client at a node that is up to date.
+    if (const auto confirmed = call(confirmation_request()); !confirmed) {
+      const Error& error = confirmed.error();
+      return std::unexpected(error.may_retry() ? unconfirmed_list_error() : error);
+    }
+    TRY_ASSIGN(again, call(request));
+    response = std::move(again);
+  }
+  if (listing != Listing::kKnown && response.list_streams().unconfirmed())
+    return std::unexpected(unconfirmed_list_error());
+  return response;
 }
 
 Result<std::vector<StreamDescription>> AdminClient::list_admitted(
-    const std::function<Result<void>(const StreamDescription&)>& admit, bool deleted) {
+    const std::function<Result<void>(const StreamDescription&)>& admit, Listing listing) {
+  const bool deleted = listing == Listing::kDeleted;
   std::vector<StreamDescription> streams;
   std::string after;
   bool unconfirmed = false;
@@ -177,18 +226,12 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
     request.mutable_list_streams()->set_after(after);
     request.mutable_list_streams()->set_deleted(deleted);
     if (deleted) request.set_min_feature_level(kUndoLevel.value());
-    const auto response = call(std::move(request));
+    const auto response = unconfirmed ? call(std::move(request)) : list_page(request, listing);
     // As long as a node has version 1.0, every deleted stream is purged at once.
     if (deleted && !response && response.error().code() == Errc::kUnsupported) return {};
     TRY(response);
     const wire::ListStreamsReply& page = response->list_streams();
     unconfirmed = unconfirmed || page.unconfirmed();
-    // An empty list has no entry that could carry the `unconfirmed` flag.
-    if (page.unconfirmed() && page.streams().empty()) {
-      return fail(Errc::kUnavailable,
-                  "the node has no streams listed, but cannot reach the metadata leader to confirm "
-                  "this; see 'logctl cluster status'");
-    }
     for (const wire::StreamInfo& stream : page.streams()) {
       // The names must ascend, or a faulty server could keep this loop running forever.
       if (stream.name() <= after) {
@@ -196,10 +239,12 @@ Result<std::vector<StreamDescription>> AdminClient::list_admitted(
       }
       after = stream.name();
       TRY(admit(streams.emplace_back(description_of(stream))));
-      streams.back().unconfirmed = unconfirmed;
     }
     more = page.more() && page.streams_size() > 0;
   }
+  // An empty list has no entry that could carry the flag.
+  if (unconfirmed && streams.empty()) return std::unexpected(unconfirmed_list_error());
+  for (StreamDescription& stream : streams) stream.unconfirmed = unconfirmed;
   return streams;
 }
 
@@ -354,7 +399,7 @@ Result<std::optional<DeletedStream>> AdminClient::request_deletion(std::string_v
 }
 
 Result<std::vector<StreamDescription>> AdminClient::list_deleted_streams() {
-  return list_admitted([](const StreamDescription&) { return Result<void>(); }, /*deleted=*/true);
+  return list_admitted(admit_all, Listing::kDeleted);
 }
 
 Result<UndoneStream> AdminClient::undo_stream(std::string_view name, bool replace) {
@@ -413,6 +458,17 @@ Result<Epoch> AdminClient::wait_for_change(Epoch known) {
   request.mutable_cluster()->set_above_epoch(known.value());
   TRY_ASSIGN(response, call(std::move(request)));
   return Epoch(response.cluster().epoch());
+}
+
+Client::PendingEpoch AdminClient::request_confirmed_epoch() {
+  const auto reply = std::make_shared<std::future<CallResult>>(
+      send_request_async(confirmation_request(), std::nullopt, Retry::kIdempotent, {}));
+  return [reply](std::chrono::milliseconds wait) -> std::optional<Result<Epoch>> {
+    if (reply->wait_for(wait) == std::future_status::timeout) return std::nullopt;
+    const CallResult result = reply->get();
+    if (result.error) return Result<Epoch>(std::unexpected(*result.error));
+    return Result<Epoch>(Epoch(result.response.resolve().epoch()));
+  };
 }
 
 Result<void> AdminClient::remove_node(NodeId node) {

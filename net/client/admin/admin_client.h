@@ -30,6 +30,7 @@ class AdminClient : public Client {
  public:
   Result<StreamDescription> create_stream(std::string_view name, StreamOptions options) override;
   Result<std::vector<StreamDescription>> list_streams() override;
+  Result<std::vector<StreamDescription>> list_known_streams() override;
   Result<StreamDescription> describe_stream(std::string_view name) override;
   void measure_streams(std::span<StreamDescription> streams) override;
   Result<StreamDescription> describe_sections(std::string_view name) override;
@@ -44,6 +45,7 @@ class AdminClient : public Client {
   Result<NodeStat> stat() override;
   Result<std::vector<ClusterMember>> members() override;
   Result<Epoch> wait_for_change(Epoch known) override;
+  PendingEpoch request_confirmed_epoch() override;
   Result<void> remove_node(NodeId node) override;
   Result<std::vector<ReplicaMove>> drain_node(NodeId node, bool dry_run) override;
   Result<void> undrain_node(NodeId node) override;
@@ -103,15 +105,20 @@ class AdminClient : public Client {
   [[nodiscard]] Result<wire::StreamInfo> resolve(std::string_view name);
 
  protected:
-  // Like list_streams(), but passes each stream to `admit` as it arrives. An error from `admit`
+  // The lists of list_streams(), list_known_streams() and list_deleted_streams().
+  enum class Listing : std::uint8_t { kConfirmed, kKnown, kDeleted };
+  // Like those methods, but passes each stream to `admit` as it arrives. An error from `admit`
   // aborts the listing.
   [[nodiscard]] Result<std::vector<StreamDescription>> list_admitted(
-      const std::function<Result<void>(const StreamDescription&)>& admit, bool deleted = false);
+      const std::function<Result<void>(const StreamDescription&)>& admit, Listing listing);
 
  private:
   // False if requests can only be served by the configured endpoints
   // (ClientOptions::only_endpoints).
   [[nodiscard]] virtual bool reaches_other_nodes() const = 0;
+  // Requests a page of streams, from another node if the first cannot confirm it. Only kKnown can
+  // return an unconfirmed page.
+  [[nodiscard]] Result<wire::Response> list_page(const wire::Request& request, Listing listing);
   // Queries other nodes for the shards that are missing from one node's reply to `request`.
   void complete(const wire::Request& request, StreamDescription& stream);
   // Applies a change to a user and returns the user's resulting state.

@@ -53,7 +53,11 @@ std::string MissingShards::text() const {
 }
 
 std::optional<std::string> MissingShards::warning() const {
-  return count() == 0 ? std::nullopt : std::optional("partial result: " + text());
+  std::vector<std::string> reasons;
+  if (count() > 0) reasons.push_back(text());
+  if (unconfirmed_list_) reasons.emplace_back("the list of streams may be out of date");
+  if (reasons.empty()) return std::nullopt;
+  return fmt::format("partial result: {}", fmt::join(reasons, ", and "));
 }
 
 }  // namespace lignum

@@ -3,6 +3,7 @@
 // Partial results (docs/design/0058-availability.md): whether a bounded read may leave out the
 // shards that are unavailable, and which ones it has left out.
 
+#include <atomic>
 #include <cstddef>
 #include <optional>
 #include <set>
@@ -32,13 +33,15 @@ class MissingShards {
 
   [[nodiscard]] const Options& options() const { return options_; }
   void add(ShardKey shard, std::string_view stream);
+  // Records that the streams were chosen from a list that may be out of date.
+  void add_unconfirmed_list() { unconfirmed_list_ = true; }
   [[nodiscard]] bool contains(ShardKey shard) const;
   [[nodiscard]] std::size_t count() const;
   // The first kNamesMax shards in the order of their names, as STREAM/SHARD.
   [[nodiscard]] std::vector<std::string> names() const;
   // "shards app/1, app/4 are unavailable". A long list is abbreviated.
   [[nodiscard]] std::string text() const;
-  // The sentence that must accompany the result, or nothing if no shard is missing.
+  // The sentence that must accompany the result, or nothing if the result is complete.
   [[nodiscard]] std::optional<std::string> warning() const;
 
  private:
@@ -46,6 +49,7 @@ class MissingShards {
   mutable Mutex mutex_;
   std::set<ShardKey> shards_ GUARDED_BY(mutex_);
   std::set<std::pair<std::string, ShardNumber>> names_ GUARDED_BY(mutex_);
+  std::atomic<bool> unconfirmed_list_ = false;
 };
 
 }  // namespace lignum

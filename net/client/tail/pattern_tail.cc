@@ -22,6 +22,7 @@ namespace lignum {
 namespace {
 
 constexpr std::chrono::seconds kPollStreamsEvery{1};
+constexpr std::chrono::milliseconds kPollWaitMax{50};
 
 }  // namespace
 
@@ -70,15 +71,33 @@ void PatternTail::report_changes(const SelectedStreams& now) const {
   }
 }
 
-Result<bool> PatternTail::poll_for_changes() {
+Result<void> PatternTail::poll_for_changes() {
+  // A node that lags would report an old epoch, so the epoch must be confirmed. Without a metadata
+  // leader that takes a whole timeout, during which the tail must keep returning records.
+  std::chrono::milliseconds wait{0};
+  if (!poll_) {
+    if (std::chrono::steady_clock::now() - polled_at_ < kPollStreamsEvery) return {};
+    poll_ = client_.request_confirmed_epoch();
+    wait = kPollWaitMax;
+  }
+  const auto reply = poll_(wait);
+  if (!reply) return {};
+  poll_ = nullptr;
   polled_at_ = std::chrono::steady_clock::now();
-  // Connection errors are reported by the underlying tail.
-  const auto epoch = client_.wait_for_change(Epoch(0));
-  if (!epoch || epoch_ == *epoch) return false;
+  const Result<Epoch>& epoch = *reply;
+  // Permanent errors are reported by the underlying tail.
+  const bool failed = !epoch && epoch.error().may_retry();
+  if (!std::exchange(poll_failed_, failed) && failed)
+    report_("cannot reach the metadata leader; new streams will be read once it responds", false);
+  if (epoch && epoch_ != *epoch) TRY(list_again(*epoch));
+  return {};
+}
+
+Result<bool> PatternTail::list_again(std::optional<Epoch> epoch) {
   auto now = selected_streams(client_, names_);
   if (!now && now.error().code() == Errc::kNotFound) return std::unexpected(now.error());
   if (!now) return false;
-  epoch_ = *epoch;
+  epoch_ = epoch;
   if (*now == streams_) return false;
   report_changes(*now);
   streams_ = std::move(*now);
@@ -91,9 +110,7 @@ Result<bool> PatternTail::poll_for_changes() {
 
 Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
   if (stopped_) return End{};
-  if (std::chrono::steady_clock::now() - polled_at_ >= kPollStreamsEvery) {
-    TRY(poll_for_changes());
-  }
+  TRY(poll_for_changes());
   if (!tail_) {
     if (!streams_.empty()) {
       const auto opened = open_tail();
@@ -108,8 +125,7 @@ Result<Tail::Item> PatternTail::next(std::chrono::milliseconds wait) {
   auto item = tail_->next(wait);
   if (item || item.error().code() != Errc::kNotFound) return item;
   // A stream was deleted.
-  epoch_.reset();
-  TRY_ASSIGN(changed, poll_for_changes());
+  TRY_ASSIGN(changed, list_again(std::nullopt));
   if (changed) return Idle{};
   return item;
 }

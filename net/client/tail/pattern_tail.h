@@ -47,7 +47,9 @@ class PatternTail final : public Tail {
 
   // Returns true if the streams have changed. The tail is then closed, and options_ is set up to
   // resume it.
-  [[nodiscard]] Result<bool> poll_for_changes();
+  [[nodiscard]] Result<bool> list_again(std::optional<Epoch> epoch);
+  // Calls list_again() if the epoch has changed.
+  [[nodiscard]] Result<void> poll_for_changes();
   void report_changes(const SelectedStreams& now) const;
   [[nodiscard]] Result<void> open_tail();
 
@@ -60,6 +62,9 @@ class PatternTail final : public Tail {
   // The metadata epoch of the last stream listing.
   std::optional<Epoch> epoch_;
   std::chrono::steady_clock::time_point polled_at_;
+  // Null unless a poll is running.
+  Client::PendingEpoch poll_;
+  bool poll_failed_ = false;
   // The short cursor when the tail was last closed, if that cursor held an append time instead of
   // offsets (tail_cursor.h).
   std::string time_cursor_;

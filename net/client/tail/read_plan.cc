@@ -117,7 +117,7 @@ Result<SelectedStreams> expand_patterns(Client& client, const ReadPlan& plan) {
     TRY_ASSIGN(stream, client.describe_stream(name));
     internal.emplace(name, stream.id);
   }
-  TRY_ASSIGN(matched, selected_streams(client, listed));
+  TRY_ASSIGN(matched, selected_streams(client, listed, plan.missing_shards.get()));
   matched.merge(internal);
   return matched;
 }

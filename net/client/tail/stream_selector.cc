@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/tail_cursor.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
@@ -72,8 +73,16 @@ Result<void> pace_patterns(std::span<const std::string> patterns, std::string_vi
               "shorter patterns");
 }
 
-Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::string>& names) {
-  TRY_ASSIGN(known, client.list_streams());
+Result<std::vector<StreamDescription>> streams_to_search(Client& client, MissingShards* missing) {
+  if (missing == nullptr || !missing->options().allowed) return client.list_streams();
+  TRY_ASSIGN(known, client.list_known_streams());
+  if (!known.empty() && known.front().unconfirmed) missing->add_unconfirmed_list();
+  return known;
+}
+
+Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::string>& names,
+                                         MissingShards* missing) {
+  TRY_ASSIGN(known, streams_to_search(client, missing));
   SelectedStreams chosen;
   std::vector<std::string> patterns;
   std::set<std::string_view> literals;
@@ -95,6 +104,9 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
       chosen.emplace_hint(chosen.end(), stream.name, stream.id);
     }
   }
+  // Only a confirmed list may report that a stream does not exist.
+  if ((chosen.empty() || !literals.empty()) && !known.empty() && known.front().unconfirmed)
+    return selected_streams(client, names);
   for (const std::string& name : names) {
     if (literals.contains(name))
       return fail(Errc::kNotFound, fmt::format("stream '{}' does not exist", name));
@@ -103,7 +115,9 @@ Result<SelectedStreams> selected_streams(Client& client, const std::vector<std::
 }
 
 Result<WallTime> first_creation(Client& client, const std::vector<std::string>& streams) {
-  TRY_ASSIGN(known, client.list_streams());
+  // A read of named streams must work without the metadata group. A stale list does no harm,
+  // because ReverseTail also looks for records before this time.
+  TRY_ASSIGN(known, client.list_known_streams());
   const std::set<std::string_view> wanted(streams.begin(), streams.end());
   std::optional<WallTime> oldest;
   for (const StreamDescription& stream : known) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -47,10 +48,16 @@ inline constexpr std::string_view kAllLogs = "*:logs";
 
 using SelectedStreams = std::map<std::string, StreamId>;
 
-// Returns the existing streams that match the names and patterns, possibly none. kNotFound if a
-// literal name does not exist.
+// Returns Client::list_streams(). If `missing` allows a partial result, the list may instead be
+// unconfirmed, which is then recorded there. `missing` may be null.
+[[nodiscard]] Result<std::vector<StreamDescription>> streams_to_search(Client& client,
+                                                                       MissingShards* missing);
+
+// Returns those of streams_to_search() that match the names and patterns, possibly none. kNotFound
+// if a literal name does not exist.
 [[nodiscard]] Result<SelectedStreams> selected_streams(Client& client,
-                                                       const std::vector<std::string>& names);
+                                                       const std::vector<std::string>& names,
+                                                       MissingShards* missing = nullptr);
 
 // Returns when the oldest of these streams was created; 0 if none of them exists.
 [[nodiscard]] Result<WallTime> first_creation(Client& client,

@@ -13,6 +13,7 @@
 #include <variant>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
@@ -45,7 +46,8 @@ PipelineReader::PipelineReader(std::unique_ptr<Tail> source, query::Pipeline pip
       rows_(std::move(source), std::move(pipeline),
             {.stages = stage_options(std::move(zone), charge_)}) {}
 
-Result<void> PipelineReader::collect(Client& client, const SelectedStreams& matched) {
+Result<void> PipelineReader::collect(Client& client, const SelectedStreams& matched,
+                                     MissingShards* missing) {
   constexpr std::chrono::milliseconds kCollectWait{250};
   if (!pipeline().collects()) return {};
   while (!first_) {
@@ -61,7 +63,7 @@ Result<void> PipelineReader::collect(Client& client, const SelectedStreams& matc
   }
   watchdog_.release_slot();
   if (matched.empty()) return {};
-  TRY_ASSIGN(existing, selected_streams(client, {"*"}));
+  TRY_ASSIGN(existing, selected_streams(client, {"*"}, missing));
   std::ranges::set_difference(matched, existing, std::inserter(deleted_, deleted_.end()));
   return {};
 }

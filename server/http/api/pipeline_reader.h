@@ -10,6 +10,7 @@
 #include <string>
 
 #include "net/client/client.h"
+#include "net/client/tail/missing_shards.h"
 #include "net/client/tail/pipeline_tail.h"
 #include "net/client/tail/stream_selector.h"
 #include "net/wire/memory_meter.h"
@@ -33,8 +34,9 @@ class PipelineReader final : public Tail {
   // If the pipeline aggregates or sorts, reads all records. Call it before the reply begins, so
   // that limits.query_timeout applies and an error becomes the status of the reply.
   // A tail skips the rest of a deleted stream, so the report warns if one of the streams in
-  // `matched` no longer exists afterwards.
-  [[nodiscard]] Result<void> collect(Client& client, const SelectedStreams& matched);
+  // `matched` no longer exists afterwards. `missing` is as for streams_to_search().
+  [[nodiscard]] Result<void> collect(Client& client, const SelectedStreams& matched,
+                                     MissingShards* missing);
 
   // Also fails with the errors of the memory meter and of the watchdog.
   Result<Item> next(std::chrono::milliseconds wait) override;

@@ -611,7 +611,7 @@ HandlerResult send_rows(const HandlerContext& backend, Exchange& exchange,
   if (progress != nullptr) options.progress = progress->watch(*records);
   PipelineReader reader(std::move(records), std::move(pipeline), std::move(zone), backend.memory,
                         backend.client.watchdog());
-  TRY(reader.collect(backend.client, matched));
+  TRY(reader.collect(backend.client, matched, selection.missing_shards.get()));
   options.pipeline = &reader;
   if (summary && !options.events) {
     options.summary = [&] {

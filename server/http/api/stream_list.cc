@@ -133,6 +133,7 @@ HandlerResult list_streams(const HandlerContext& backend, Exchange& exchange) {
     body += fmt::format(R"("epoch":{},)", epoch.value());
   }
   TRY_ASSIGN(streams, streams_to_list(backend, listing));
+  if (!streams.empty() && streams.front().unconfirmed) body += R"("unconfirmed":true,)";
   std::erase_if(streams, [&listing](const StreamDescription& stream) {
     return listing.match && !(pace_patterns({&*listing.match, 1}, stream.name) &&
                               pattern_selects(*listing.match, stream));

@@ -74,7 +74,8 @@ struct Scope {
 
 Result<logql::LokiQuery> log_query(LokiReader& reader, const std::string& text) {
   if (text.find_first_not_of(" {}") == std::string::npos) return logql::LokiQuery{};
-  TRY_ASSIGN(query, logql::loki_query(reader.client(), text, reader.memory()));
+  TRY_ASSIGN(query,
+             logql::loki_query(reader.client(), text, reader.memory(), reader.missing_shards()));
   if (!query.metric) return query;
   return fail(Errc::kInvalidArgument, "this endpoint takes a stream selector, not a metric query");
 }

@@ -24,11 +24,12 @@ namespace {
 
 // Loki answers a selector that matches nothing with an empty result, and dashboards rely on that.
 // The console sends the header to get the error of `logctl read` instead.
-Result<logql::LokiQuery> requested_logql(const HandlerContext& backend, const Request& request) {
+Result<logql::LokiQuery> requested_logql(const HandlerContext& backend, const LokiReader& reader,
+                                         const Request& request) {
   TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
-                                      backend.memory));
+                                      backend.memory, reader.missing_shards()));
   if (request.header("x-lignum-require-streams") == "true")
-    TRY(logql::require_streams(backend.client, query));
+    TRY(logql::require_streams(backend.client, query, reader.missing_shards()));
   return query;
 }
 
@@ -42,7 +43,7 @@ Result<std::string> instant_query(const HandlerContext& backend, LokiReader& rea
   TRY_ASSIGN(time, loki_time(request, "time"));
   TRY(loki_count(request, "limit"));
   TRY(loki_is_backward(request));
-  TRY_ASSIGN(query, requested_logql(backend, request));
+  TRY_ASSIGN(query, requested_logql(backend, reader, request));
   if (!query.metric) {
     return fail(Errc::kInvalidArgument,
                 "an instant query must be a metric query; use /loki/api/v1/query_range for lines");
@@ -64,7 +65,7 @@ Result<std::string> range_query(const HandlerContext& backend, LokiReader& reade
   TRY_ASSIGN(interval, loki_duration(request, "interval"));
   TRY_ASSIGN(backward, loki_is_backward(request));
   TRY(loki_count(request, "limit"));
-  TRY_ASSIGN(query, requested_logql(backend, request));
+  TRY_ASSIGN(query, requested_logql(backend, reader, request));
   if (query.metric) {
     const logql::LokiRange points{.start = wall_time(range.start / 1000),
                                   .end = wall_time(range.end / 1000)};

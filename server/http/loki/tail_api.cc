@@ -178,7 +178,7 @@ HandlerResult follow_loki_lines(const HandlerContext& backend, Exchange& exchang
   TRY_ASSIGN(limit, loki_line_limit(request, "limit"));
   TRY_ASSIGN(delay, delay_of(request));
   TRY_ASSIGN(query, logql::loki_query(backend.client, request.parameter("query").value_or(""),
-                                      backend.memory));
+                                      backend.memory, /*missing=*/nullptr));
   if (query.metric)
     return fail(Errc::kInvalidArgument, "tail requires a log query, not a metric query");
   TRY_ASSIGN(tail, open_live_tail(backend.client, query));

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -15,6 +16,7 @@
 #include "net/client/tail/pattern_tail.h"
 #include "net/client/tail/reverse_tail.h"
 #include "net/client/tail/stream_selector.h"
+#include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -425,6 +427,26 @@ TEST_F(SearchTest, PatternFollowsStreamsCreatedLater) {
   }
   EXPECT_THAT(streams, ElementsAre("pod-1", "pod-2"));
   EXPECT_THAT(reported, ElementsAre("pod-2 was created"));
+}
+
+TEST(PatternTailTest, ReturnsRecordsWhileItsPollIsUnanswered) {
+  class Leaderless : public FakeClient {
+   public:
+    PendingEpoch request_confirmed_epoch() override {
+      ++polls;
+      return [](std::chrono::milliseconds) { return std::optional<Result<Epoch>>(); };
+    }
+    int polls = 0;
+  };
+  Leaderless client;
+  client.make("pod-1");
+  ASSERT_TRUE(client.append_wait("pod-1", {}));
+  const TailOptions options{.start = {.kind = TailStart::Kind::kEarliest}, .follow = true};
+  const auto tail = PatternTail::open(client, {"pod-*"}, options, [](std::string_view, bool) {});
+  ASSERT_TRUE(tail);
+  EXPECT_TRUE(std::holds_alternative<ReadRecord>((*tail)->next({}).value()));
+  EXPECT_TRUE((*tail)->next({}));
+  EXPECT_EQ(client.polls, 1);
 }
 
 // The records are appended long after their event times.

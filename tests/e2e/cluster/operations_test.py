@@ -171,6 +171,9 @@ class TestStreamList:
         second, third = grow(cluster, 2)
         kill(second, third)
         assert marks() == [True, True]
+        for words in ("count", "*"), ("erase", "*", "--text=secret", "--yes"):
+            done = node.run_logctl("--timeout", "2s", *words)
+            assert (done.returncode, "may be out of date" in done.stderr) == (5, True), done.stderr
         # Two of three nodes are a quorum.
         restart(second)
         wait_until(lambda: marks() == [False, False], lambda: status_of(cluster))

@@ -21,6 +21,8 @@
 #include <variant>
 #include <vector>
 
+#include "net/client/tail/missing_shards.h"
+#include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
@@ -71,6 +73,52 @@ TEST(ClientTest, ConnectFailsIfNoEndpointIsReachable) {
   EXPECT_EQ(client.error().code(), Errc::kUnavailable);
   EXPECT_THAT(client.error().message(), HasSubstr("127.0.0.1:1"));
   EXPECT_THAT(client.error().message(), HasSubstr("nonsense"));
+}
+
+// The first node has missed the creation of stream "b", and cannot confirm its metadata.
+class StaleNodeTest : public testing::Test {
+ protected:
+  StaleNodeTest() {
+    stale_.with([](ModelCluster& cluster) {
+      cluster.create("a", 1, 1);
+      cluster.set_stale();
+    });
+    current_.with([](ModelCluster& cluster) {
+      cluster.create("a", 1, 1);
+      cluster.create("b", 1, 1);
+    });
+  }
+  std::unique_ptr<Client> connect_to_both() {
+    return Client::connect({.endpoints = {stale_.address(), current_.address()}}).value();
+  }
+
+  ModelNode stale_;
+  ModelNode current_;
+};
+
+TEST_F(StaleNodeTest, ListsAndTheEpochComeFromAnotherNode) {
+  EXPECT_EQ(selected_streams(*connect_to_both(), {"*"}).value().size(), 2U);
+  EXPECT_EQ(connect_to_both()->list_deleted_streams().value().size(), 2U);
+  const auto known = connect_to_both()->list_known_streams().value();
+  ASSERT_EQ(known.size(), 2U);
+  EXPECT_FALSE(known.front().unconfirmed);
+  const auto client = connect_to_both();
+  const Result<Epoch> epoch = client->request_confirmed_epoch()(seconds(60)).value_or(Epoch(0));
+  EXPECT_EQ(epoch.value(), Epoch(2));
+}
+
+TEST_F(StaleNodeTest, PatternFailsWithoutAnotherNodeUnlessTheResultMayBePartial) {
+  ClientOptions options;
+  options.request_timeout = seconds(2);
+  const auto client = connect(stale_, options);
+  const auto whole = selected_streams(*client, {"*"});
+  ASSERT_FALSE(whole);
+  EXPECT_EQ(whole.error().code(), Errc::kUnavailable);
+
+  MissingShards missing({.allowed = true});
+  EXPECT_EQ(selected_streams(*client, {"*"}, &missing).value().size(), 1U);
+  EXPECT_EQ(missing.warning(), "partial result: the list of streams may be out of date");
+  EXPECT_EQ(selected_streams(*client, {"b*"}, &missing).error().code(), Errc::kUnavailable);
 }
 
 TEST(ClientTest, AppendsAndReadsBack) {
