@@ -284,6 +284,38 @@ class TestConsole:
         page.expect_texts("#rows .msg", ["line 0", "line 0", "line 1"])
         page.expect("location.hash", "#streams=shop-live&q=line")
 
+    @pytest.mark.parametrize("first", ["tail", "page"])
+    def test_records_that_arrive_as_a_search_begins_are_shown_once(self, node, page, first):
+        stream = f"shop-{first}-first"
+        append(node, stream, 1)
+        page.show("#/cluster")
+        page.expect_text("Live tails")
+        page.expose_modules()
+        # Holds the frames, the timer that clears old rows, the tail and the page of older records.
+        page.run("""{
+          const {fetch, requestAnimationFrame, setTimeout} = window;
+          const gate = name => new Promise(open => spy[name] = open);
+          const [frames, tail, older] = ['frames', 'tail', 'page'].map(gate);
+          window.requestAnimationFrame = draw => frames.then(() => requestAnimationFrame(draw));
+          window.setTimeout = (run, ms) => setTimeout(run, ms === 400 ? 60e3 : ms);
+          window.fetch = async (path, options) => {
+            if (String(path).includes('reverse=true')) await older;
+            const response = await fetch(path, options);
+            if (response.headers.get('Content-Type') !== 'text/event-stream') return response;
+            const held = new TransformStream({start: () => tail});
+            return new Response(response.body.pipeThrough(held));
+          };
+        }""")
+        page.run(f"location.hash = '#streams={stream}'")
+        page.expect("reach.top", "busy")
+        append(node, stream, 2)
+        for name in ("tail", "page") if first == "tail" else ("page", "tail"):
+            page.run(f"spy.{name}()")
+            page.expect("arrived === 2" if name == "tail" else "reach.top === 'end'")
+        page.run("spy.frames()")
+        page.expect("isDrawing", False)
+        page.expect_texts("#rows .msg", ["line 0", "line 0", "line 1"])
+
     def test_view_of_backups_shows_the_last_success(self, node, page, reader):
         wait_until(lambda: api(node, "/v1/cluster")["backup"]["exists"], "the first backup")
         page.show("#/backups", reader)

@@ -25,6 +25,10 @@ const kHiddenMs = 60e3; // a hidden page stops following after this time
 
 export let source = null; // ends the live tail; `isOpen` while records may come
 let lastId = ''; // the event ID from which a new tail resumes
+// The first page of older records can overtake the tail, which must not show them again.
+const firstPage = new Set();
+// A stream that is created again repeats its positions.
+const keyOf = record => `${positionOf(record)} ${record.append_time}`;
 let retryTimer;
 let retryMs = second;
 export let current = new AbortController(); // cancels all requests of the current view
@@ -67,6 +71,7 @@ export function show() {
   stopReading();
   current = new AbortController();
   lastId = '';
+  firstPage.clear();
   Object.assign(reach, {top: '', bottom: '', cursor: null, since: null, error: '', progress: null});
   setStopped(false);
   setQueryError('');
@@ -164,7 +169,7 @@ function handleEvent({event, data}) {
     const arrivals = rowsOf(data);
     for (const {record} of arrivals) countLive(record);
     arrived += arrivals.length;
-    return receive(arrivals);
+    return receive(arrivals.filter(({record}) => !firstPage.has(keyOf(record))));
   }
   const payload = parse(data[0]);
   if (event === 'gap') {
@@ -264,7 +269,9 @@ export async function readOlder() {
       const shown = [...present(), ...waiting].filter(row => row.record);
       const positions = new Set(shown.map(({record}) => positionOf(record)));
       const older = read.filter(({record}) => !positions.has(positionOf(record)));
-      if (older.length && !signal.aborted) prependRows(older);
+      if (!older.length || signal.aborted) return;
+      if (!oldest) for (const {record} of older) firstPage.add(keyOf(record));
+      prependRows(older);
     });
     if (found >= parameters.limit) return '';
     return parameters.since ? 'range' : 'end';

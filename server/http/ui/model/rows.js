@@ -28,11 +28,10 @@ export let isDetailOpen = false; // whether all of the selected record is shown
 export const reach = {top: '', bottom: '', cursor: null, since: null, error: '', progress: null};
 export const warnings = new Set(); // why the list may lack records
 
+// Removes the rows of the previous view. Those in `waiting` already belong to the new one.
 export function clearRows() {
   isStale = false;
   rows = [];
-  waiting = [];
-  unseen = 0;
   if (!state.at) choose(null);
   changed('rows');
 }
@@ -43,6 +42,7 @@ export function invalidateRows() {
   warnings.clear();
   isStale = true;
   waiting = [];
+  unseen = 0;
   clearTimeout(staleTimer);
   staleTimer = setTimeout(() => isStale && clearRows(), 400);
 }
