@@ -329,7 +329,8 @@ A metric query, such as 'sum(rate({app="shop"}[5m]))', prints a table of labels 
 *--since*, it is evaluated once, now or at *--until*.
 
 *--step* _DURATION_
-	With *--since*: the time between the points of a metric query. The default gives about 250 points.
+	With *--since*: the time between the points of a metric query. The default gives about 250 points,
+	but is at most the query's shortest range. A query fails if it needs more than 11,000 points.
 
 Both kinds accept times for *--since*, *--until*, *--from* and *--to*, and also *-o*, *--partial* and
 *--skip-gaps*. Any other option of *read* is rejected.
