@@ -212,6 +212,14 @@ class Planner {
     return {};
   }
 
+  static std::string removal_remark(const ObjectKind& kind) {
+    if (kind.remove == nullptr) return "the stream and its records are kept";
+    // This is not marked as data loss, or the regular job could not end a user's access.
+    if (std::string_view(kind.list) == "users")
+      return "revokes the user's keys; only key_env can restore them";
+    return {};
+  }
+
   void plan_removals() {
     std::vector<std::string> left;
     for (const ObjectKind& kind : std::views::reverse(object_kinds())) {
@@ -221,10 +229,7 @@ class Planner {
         left.push_back(step.title());
         step.set_after.clear();
         if (kind.remove != nullptr) step.after.reset();
-        if (kind.remove == nullptr) step.remark = "the stream and its records are kept";
-        // This is not marked as data loss, or the regular job could not end a user's access.
-        if (std::string_view(kind.list) == "users")
-          step.remark = "revokes the user's keys; only key_env can restore them";
+        step.remark = removal_remark(kind);
         if (options_.prune) add(std::move(step));
       }
     }

@@ -85,7 +85,7 @@ PeerTransport::PeerTransport(const Deps& deps)
               .gone = [this](NodeId node) { host_.gone(node); },
               .outdated =
                   [this, end = deps.outdated](const Error& why) {
-                    if (why.message().contains(kOldCopy)) mark_as_copy();
+                    mark_if_copy(why);
                     end(why);
                   },
               .protection = [this](const DialedNode& to) { return protection(to); },
@@ -299,7 +299,8 @@ void PeerTransport::report_silence() {
 }
 
 // Each start raises the count, so a copy that is restarted often enough would be accepted.
-void PeerTransport::mark_as_copy() {
+void PeerTransport::mark_if_copy(const Error& refusal) {
+  if (!refusal.message().contains(kOldCopy)) return;
   is_copy_ = true;
   store_addresses();
 }

@@ -123,9 +123,9 @@ class PeerTransport {
   void observe(const net::NodeGossip& gossip) EXCLUDES(mutex_);
   void learn(const net::KnownAddress& reported);
   void store_addresses() EXCLUDES(file_mutex_);
-  // Keeps this data directory from being started again. It blocks a reactor, but the process is
-  // about to exit.
-  void mark_as_copy() EXCLUDES(file_mutex_);
+  // Keeps this data directory from being started again if it was refused as a stale copy. That
+  // blocks a reactor, but the process is about to exit.
+  void mark_if_copy(const Error& refusal) EXCLUDES(file_mutex_);
   void check_clock();
   // Logs that no other node is reachable, after ten seconds and then every minute.
   void report_silence();

@@ -289,7 +289,7 @@ std::map<GroupId, NodeId> FitnessJudge::leaders() const {
   return newest;
 }
 
-FitnessView FitnessJudge::judge(LocalFacts facts, WallTime now) {
+void FitnessJudge::set_facts(LocalFacts facts) {
   std::map<NodeId, Peer> known = std::exchange(peers_, {});
   if (facts.gossips != facts_.gossips) known.clear();
   facts_ = std::move(facts);
@@ -298,6 +298,10 @@ FitnessView FitnessJudge::judge(LocalFacts facts, WallTime now) {
     // A new peer gets two more rounds, because an echo needs a report in each direction.
     peers_[node] = known.contains(node) ? std::move(known[node]) : Peer{.echoed = round_ + 2};
   }
+}
+
+FitnessView FitnessJudge::judge(LocalFacts facts, WallTime now) {
+  set_facts(std::move(facts));
   const std::vector<net::UnfitReason> before = std::exchange(reasons_, reasons());
   for (net::UnfitReason& reason : reasons_) {
     const auto old = std::ranges::find(before, reason.cause, &net::UnfitReason::cause);

@@ -97,6 +97,8 @@ class FitnessJudge {
   // The reports of the peers that are not silent.
   [[nodiscard]] std::vector<const net::FitnessReport*> current_reports() const;
   [[nodiscard]] bool majority_may_work() const;
+  // Also adds the new peers, and forgets those that have left.
+  void set_facts(LocalFacts facts);
   void blame_links();
   void compare_speeds();
   // Returns the reasons that concern links and group 0.

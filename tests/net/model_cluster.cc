@@ -107,6 +107,18 @@ void ModelCluster::resolve(const wire::ResolveRequest& request, wire::ResolveRep
   reply.set_names_left(static_cast<std::uint32_t>(left));
 }
 
+namespace {
+
+ShardKey addressed_shard(const wire::Request& request) {
+  const auto place = [](const auto& body) {
+    return ShardKey{.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
+  };
+  if (request.has_append()) return place(request.append());
+  return request.has_read() ? place(request.read()) : place(request.offsets());
+}
+
+}  // namespace
+
 std::optional<ModelCluster::ModelReply> ModelCluster::handle(const wire::Request& request,
                                                              Bytes payload) {
   ModelReply answer;
@@ -145,13 +157,7 @@ std::optional<ModelCluster::ModelReply> ModelCluster::handle(const wire::Request
   }
   if (request.has_bulk()) return request.bulk().has_scan() ? scan(request) : bulk(request);
   if (request.has_watch()) return watch(request);
-  const auto place = [](const auto& body) {
-    return ShardKey{.stream = StreamId(body.stream()), .shard = ShardNumber(body.shard())};
-  };
-  const ShardKey key = request.has_append() ? place(request.append())
-                       : request.has_read() ? place(request.read())
-                                            : place(request.offsets());
-  const auto found = shards_.find(key);
+  const auto found = shards_.find(addressed_shard(request));
   if (found == shards_.end()) {
     return failure(request, Errc::kNotFound);
   }
