@@ -103,7 +103,7 @@ std::vector<PlannedFault> draw_plan(const PlanOptions& options) {
 }
 
 std::vector<PlannedFault> draw_steady_plan(const PlanOptions& options) {
-  // The previous culprit has caught up by then, but still counts as recovering.
+  // This begins once the previous culprit has caught up. It then still counts as recovering.
   constexpr double kQuietSeconds = 10;
   Random random(options.seed, "steady");
   std::vector<PlannedFault> plan;

@@ -198,11 +198,13 @@ void LiveCluster::start() {
   }
 }
 
-bool LiveCluster::wait_until_redundant(milliseconds timeout) {
+bool LiveCluster::wait_until_redundant(milliseconds timeout, bool despite_errors) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (std::chrono::steady_clock::now() < deadline) {
     const cluster::RunResult status = node(1).logctl({"cluster", "status", "-o", "json"});
-    if (status.exit_code == 0 && !status.out.contains("\"failure_tolerance\":0,")) return true;
+    const bool answered =
+        despite_errors ? status.out.contains("\"failure_tolerance\":") : status.exit_code == 0;
+    if (answered && !status.out.contains("\"failure_tolerance\":0,")) return true;
   }
   return false;
 }

@@ -87,8 +87,11 @@ class LiveCluster {
   [[nodiscard]] bool failed(std::uint32_t number) const { return slots_.at(number - 1).failed; }
   // One message per node that exited unexpectedly, or failed to start or stop.
   [[nodiscard]] const std::vector<std::string>& node_errors() const { return node_errors_; }
-  // Waits until the cluster says that it can lose a node without losing a record.
-  [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds timeout);
+  // Waits until the cluster says that it can lose a node without losing a record. It must also
+  // report no error, unless `despite_errors` is set: the features cause some, such as failed
+  // backups.
+  [[nodiscard]] bool wait_until_redundant(std::chrono::milliseconds timeout,
+                                          bool despite_errors = false);
 
  private:
   struct NodeSlot {

@@ -225,8 +225,13 @@ void LiveNemesis::inject(const std::vector<PlannedFault>& plan, double seconds) 
 }
 
 void LiveNemesis::inject_in_sequence(const std::vector<PlannedFault>& plan, const Judge& judge) {
+  // After a long fault, a node needs snapshots. Until it has them, the next fault could leave a
+  // group without a healthy majority, and the rules of availability would not apply.
+  constexpr std::chrono::seconds kCatchUpMax{60};
   double planned_end = 0;
   for (const PlannedFault& fault : plan) {
+    if (planned_end > 0 && !cluster_.wait_until_redundant(kCatchUpMax, /*despite_errors=*/true))
+      print_progress(recorder_.seconds(), "note: the cluster has not caught up; continuing");
     run_track({fault}, recorder_.seconds() - std::min(planned_end, fault.at), judge);
     planned_end = fault.at + fault.length;
     cluster_.start();
