@@ -202,9 +202,11 @@ bool LiveCluster::wait_until_redundant(milliseconds timeout, bool despite_errors
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (std::chrono::steady_clock::now() < deadline) {
     const cluster::RunResult status = node(1).logctl({"cluster", "status", "-o", "json"});
-    const bool answered =
-        despite_errors ? status.out.contains("\"failure_tolerance\":") : status.exit_code == 0;
-    if (answered && !status.out.contains("\"failure_tolerance\":0,")) return true;
+    // The tolerance is negative if a quorum is lost.
+    const bool has_spare = status.out.contains("\"failure_tolerance\":") &&
+                           !status.out.contains("\"failure_tolerance\":0,") &&
+                           !status.out.contains("\"failure_tolerance\":-");
+    if (has_spare && (despite_errors || status.exit_code == 0)) return true;
   }
   return false;
 }
