@@ -441,8 +441,12 @@ void App::Impl::open_startup_http(std::chrono::milliseconds delay) {
 
 void App::Impl::start_threads() {
   const Options& options = settings_.options;
-  cpu_limiter_ = std::make_unique<CpuLimiter>(
-      resources_->cores(), [this] { return latencies_.flush.sum_us(); }, latencies_.cpu_limiter);
+  const auto appends = [this] {
+    const storage::SpaceLedger* const ledger = ledger_;
+    return CpuLimiter::Appends{.flushes = latencies_.flush.sum_us(),
+                               .paced = ledger != nullptr && !ledger->admits_records()};
+  };
+  cpu_limiter_ = std::make_unique<CpuLimiter>(resources_->cores(), appends, latencies_.cpu_limiter);
   flush_pool_ = std::make_unique<WorkPool>(
       WorkPoolOptions{.threads = options.flush_threads, .queue_max = SIZE_MAX, .name = "flush"});
   const std::size_t cores = std::max<std::size_t>(2, resources_->cores());

@@ -26,6 +26,7 @@ double fraction_of(Duration part, Duration whole) {
 
 void CpuController::update(const CpuSample& sample) {
   quiet_ = sample.flushed ? Duration::zero() : quiet_ + sample.elapsed;
+  paced_ = sample.paced;
   const double floor = update_floor(sample);
   const double used = fraction_of(sample.used, sample.elapsed);
   const double delay = fraction_of(sample.delay, sample.elapsed);

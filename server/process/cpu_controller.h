@@ -17,6 +17,8 @@ struct CpuSample {
   Duration elapsed{};
   // True if the node has flushed a log, as a leader or as a follower.
   bool flushed = false;
+  // True if appends wait for compression (docs/design/0016-disk-space.md, "Pacing").
+  bool paced = false;
   // True if a search has run.
   bool searched = false;
   // How long a thread with the priority of a reactor was kept from running.
@@ -45,6 +47,8 @@ class CpuController {
 
   // True if there are appends to protect.
   [[nodiscard]] bool active() const { return quiet_ < kQuietAfter; }
+  // False while appends wait for compression, because limiting it would only prolong their wait.
+  [[nodiscard]] bool limits_maintenance() const { return active() && !paced_; }
   // The CPU time that the limited threads may use together, in cores.
   [[nodiscard]] double limit() const { return limit_; }
 
@@ -56,6 +60,7 @@ class CpuController {
   // The time since the last flush, and the used part of kDeferralMax.
   Duration quiet_ = kQuietAfter;
   Duration deferred_{};
+  bool paced_ = false;
 };
 
 }  // namespace lignum::server

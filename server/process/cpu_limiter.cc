@@ -71,9 +71,10 @@ void YieldGate::on_yielded(Duration used, Duration waited, MonotonicTime now) {
 struct CpuLimiter::Shared {
   // In cores; constant once there are limited threads.
   double search_floor = 0;
-  // The controller's decisions. `limit` is set before `active`.
+  // The controller's decisions. `limit` is set before the others.
   std::atomic<double> limit = 0;
   std::atomic<bool> active = false;
+  std::atomic<bool> limits_maintenance = false;
   // What the threads have done in the current window.
   std::atomic<bool> searched = false;
   std::atomic<std::int64_t> used_us = 0;
@@ -93,7 +94,7 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
 
  private:
   void on_work() override {
-    if (!shared_->active) {
+    if (!(kind_ == Kind::kMaintenance ? shared_->limits_maintenance : shared_->active)) {
       is_charging_ = false;
       return;
     }
@@ -142,10 +143,9 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
   bool is_charging_ = false;
 };
 
-CpuLimiter::CpuLimiter(std::size_t cores, std::function<std::int64_t()> flushes,
-                       CpuLimiterStats& stats)
+CpuLimiter::CpuLimiter(std::size_t cores, std::function<Appends()> appends, CpuLimiterStats& stats)
     : cores_(cores),
-      flushes_(std::move(flushes)),
+      appends_(std::move(appends)),
       stats_(stats),
       shared_(std::make_shared<Shared>()) {
   shared_->search_floor = CpuController::kFloorShare * static_cast<double>(cores);
@@ -158,6 +158,7 @@ CpuLimiter::~CpuLimiter() {
   const MutexLock lock(mutex_);
   stopping_ = true;
   shared_->active = false;
+  shared_->limits_maintenance = false;
   stop_requested_.notify_one();
 }
 
@@ -167,7 +168,7 @@ YieldHandlerFactory CpuLimiter::handler_for(Kind kind) {
 
 void CpuLimiter::run() {
   CpuController controller(cores_);
-  std::int64_t flushes = flushes_();
+  Appends appends = appends_();
   bool has_work = false;
   const MutexLock lock(mutex_);
   while (true) {
@@ -176,9 +177,10 @@ void CpuLimiter::run() {
     const Duration delay =
         probe_until(start + kControlWindow, has_work ? kProbeInterval : kControlWindow);
     if (stopping_) return;
-    const std::int64_t earlier_flushes = std::exchange(flushes, flushes_());
+    const Appends earlier = std::exchange(appends, appends_());
     const CpuSample sample{.elapsed = limiter_clock() - start,
-                           .flushed = flushes != earlier_flushes,
+                           .flushed = appends.flushes != earlier.flushes,
+                           .paced = appends.paced,
                            .searched = shared_->searched.exchange(false),
                            .delay = has_work ? delay : Duration::zero(),
                            .used = Duration(shared_->used_us.exchange(0))};
@@ -191,6 +193,7 @@ void CpuLimiter::run() {
     ++shared_->window;
     shared_->limit = controller.limit();
     shared_->active = controller.active();
+    shared_->limits_maintenance = controller.limits_maintenance();
   }
 }
 

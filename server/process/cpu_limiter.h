@@ -78,16 +78,23 @@ class CpuLimiter {
  public:
   enum class Kind : std::uint8_t {
     kSearch,
-    // Can be deferred during a burst of appends.
+    // Can be deferred during a burst of appends, but runs freely while appends wait for it.
     kMaintenance,
     // Never sleeps: for reads and incoming snapshots, which replication may wait for, and for
     // backups, which have their own rate limit.
     kYieldOnly,
   };
 
-  // `flushes` returns a number that changes with each flush of a log. It is called on a thread that
-  // this starts. Throws std::system_error if that thread cannot be created.
-  CpuLimiter(std::size_t cores, std::function<std::int64_t()> flushes, CpuLimiterStats& stats);
+  struct Appends {
+    // A number that changes with each flush of a log.
+    std::int64_t flushes = 0;
+    // See CpuSample::paced.
+    bool paced = false;
+  };
+
+  // `appends` is called on a thread that this starts. Throws std::system_error if that thread
+  // cannot be created.
+  CpuLimiter(std::size_t cores, std::function<Appends()> appends, CpuLimiterStats& stats);
   ~CpuLimiter();
   CpuLimiter(const CpuLimiter&) = delete;
   CpuLimiter& operator=(const CpuLimiter&) = delete;
@@ -104,7 +111,7 @@ class CpuLimiter {
   [[nodiscard]] Duration probe_until(MonotonicTime end, Duration interval) REQUIRES(mutex_);
 
   const std::size_t cores_;
-  const std::function<std::int64_t()> flushes_;
+  const std::function<Appends()> appends_;
   CpuLimiterStats& stats_;
   const std::shared_ptr<Shared> shared_;
 

@@ -55,6 +55,19 @@ TEST(CpuController, FallsToTheFloorAndRecovers) {
   EXPECT_EQ(controller.limit(), 8);
 }
 
+TEST(CpuController, ReleasesOnlyMaintenanceWhileAppendsWaitForIt) {
+  CpuController controller(8);
+  feed(controller, kSecond, kDelayedBySearch);
+  EXPECT_TRUE(controller.limits_maintenance());
+  feed(controller, kSampleWindow,
+       {.flushed = true, .paced = true, .searched = true, .delay = kSampleWindow});
+  EXPECT_FALSE(controller.limits_maintenance());
+  EXPECT_TRUE(controller.active());
+  EXPECT_EQ(controller.limit(), 2);
+  feed(controller, kSampleWindow, kDelayedByCompression);
+  EXPECT_TRUE(controller.limits_maintenance());
+}
+
 TEST(CpuController, SettlesNearWhatAQuotaLeaves) {
   constexpr double kFreeCores = 5;
   CpuController controller(8);
@@ -184,7 +197,7 @@ TEST(CpuLimiter, ThreadMayOutliveIt) {
   {
     CpuLimiterStats stats;
     std::atomic<std::int64_t> flushes = 0;
-    CpuLimiter limiter(1, [&flushes] { return ++flushes; }, stats);
+    CpuLimiter limiter(1, [&flushes] { return CpuLimiter::Appends{.flushes = ++flushes}; }, stats);
     handler = limiter.handler_for(CpuLimiter::Kind::kSearch)();
     while (flushes < 4) yield_point(YieldHandler::kWorkPerCall);
     EXPECT_GT(stats.limit_cores, 0);
