@@ -1,11 +1,10 @@
 #include "net/logql/template.h"
 
 #include <fmt/format.h>
-#include <locale.h>  // NOLINT(modernize-deprecated-headers): newlocale is not in <clocale>.
 #include <re2/re2.h>
 #include <re2/stringpiece.h>
-#include <string.h>  // NOLINT(modernize-deprecated-headers): nor is memmem in <cstring>.
-#include <wctype.h>  // NOLINT(modernize-deprecated-headers): nor is towupper_l in <cwctype>.
+#include <string.h>  // NOLINT(modernize-deprecated-headers): memmem is not in <cstring>.
+#include <utf8proc.h>
 
 #include <algorithm>
 #include <array>
@@ -161,16 +160,13 @@ std::string characters(std::string_view text, std::int64_t begin, std::int64_t e
 
 Result<Value> change_case(const Call& call) {
   const bool upper = call.name == "upper" || call.name.ends_with("Upper");
-  // The case mappings of Unicode, whatever the locale of the process is.
-  static const locale_t kUnicode = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
-  if (kUnicode == nullptr) return invalid("the locale C.UTF-8 is not installed");
   std::string out;
   for (std::string_view rest = call.subject(); !rest.empty();) {
     const query::Character next = query::character_at(rest, 0);
-    const auto code =
-        static_cast<wint_t>(next.code == query::Character::kInvalid ? 0xFFFD : next.code);
-    const wint_t changed = upper ? ::towupper_l(code, kUnicode) : ::towlower_l(code, kUnicode);
-    query::append_character(static_cast<std::int32_t>(changed), out);
+    std::int32_t code = next.code == query::Character::kInvalid ? 0xFFFD : next.code;
+    // Unicode's simple mappings, which Go uses, have no capital for this letter; utf8proc has one.
+    if (code != U'ß') code = upper ? utf8proc_toupper(code) : utf8proc_tolower(code);
+    query::append_character(code, out);
     rest.remove_prefix(next.bytes);
   }
   return out;

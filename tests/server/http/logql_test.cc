@@ -285,6 +285,7 @@ TEST(Logql, IpFilterMatchesAddressesAndRanges) {
 TEST(Logql, TemplatesHaveFunctionsAndConditions) {
   for (const auto& [format, wanted] : std::vector<std::pair<std::string, std::string>>{
            {"{{ .b | upper }} {{ lower .b | trunc -2 }} {{ alignRight 5 .b }}", "ÄRGER er Ärger"},
+           {R"({{ upper "Straße" }} {{ lower "ΣΑΣ" }})", "STRAßE σασ"},
            {R"({{ if eq .a "1" }}x{{ else if gt (int .a) 1 -}} y {{- else }}z{{ end }})", "y"},
            {R"({{ .none | default "-" }}{{/* }} */}}{{ or .none .a }})", "-2"},
            {"{{ add .a 1 2 }} {{ divf .a 3 }} {{ addf 0.1 0.2 }}", "5 0.6666666666666667 0.3"},
