@@ -15,6 +15,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -207,6 +208,7 @@ bool LiveCluster::wait_until_redundant(milliseconds timeout, bool despite_errors
                            !status.out.contains("\"failure_tolerance\":0,") &&
                            !status.out.contains("\"failure_tolerance\":-");
     if (has_spare && (despite_errors || status.exit_code == 0)) return true;
+    std::this_thread::sleep_for(milliseconds(100));
   }
   return false;
 }

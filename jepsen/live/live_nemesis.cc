@@ -230,6 +230,7 @@ void LiveNemesis::inject_in_sequence(const std::vector<PlannedFault>& plan, cons
   constexpr std::chrono::seconds kCatchUpMax{60};
   double planned_end = 0;
   for (const PlannedFault& fault : plan) {
+    if (!node_failed_.wait_for({})) break;
     if (planned_end > 0 && !cluster_.wait_until_redundant(kCatchUpMax, /*despite_errors=*/true))
       print_progress(recorder_.seconds(), "note: the cluster has not caught up; continuing");
     run_track({fault}, recorder_.seconds() - std::min(planned_end, fault.at), judge);
