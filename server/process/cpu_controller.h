@@ -17,7 +17,7 @@ struct CpuSample {
   Duration elapsed{};
   // True if the node has flushed a log, as a leader or as a follower.
   bool flushed = false;
-  // True if appends wait for compression (docs/design/0016-disk-space.md, "Pacing").
+  // True if the disk limit makes appends wait for compression (docs/design/0016-disk-space.md).
   bool paced = false;
   // True if a search has run.
   bool searched = false;
