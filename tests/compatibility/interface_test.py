@@ -45,7 +45,9 @@ SETUP = [
     "searches add slow app ms>5 -S 2h -U 1h --by host --columns ms --description a --owner ada "
     "--viewers staff --private", "ingest-rules add probes web path=/healthz --drop --yes",
     "settings set streams.undo_window 3d", "streams set app --retention-bytes 1B",
-    "contexts add local 127.0.0.1:1",
+    "contexts add local 127.0.0.1:1", "streams add gone --shards 1", "streams rm gone --yes",
+    # The status lists this as a problem.
+    "nodes cordon 1",
 ]
 RECORDS = ('{"level":"error","msg":"failed","host":"web1","ms":12}\n'
            '{"level":"info","msg":"done","ms":3}\n')
@@ -62,7 +64,9 @@ JSON_COMMANDS = [
     "receivers ls",
     "roles ls", "shards ls app", "sso ls", "stat", "streams describe app", "streams describe table",
     "nodes ls", "groups ls", "users keys ls shop",
-    "streams ls", "users ls", "verify --cluster", "version",
+    "users describe shop", "roles describe staff", "sso describe corp", "policies describe k8s-*",
+    "receivers describe hook", "ingest-rules describe probes", "nodes describe 1",
+    "streams ls --deleted", "streams ls", "users ls", "verify --cluster", "version",
 ]
 JSON_REQUESTS = [
     "/v1/policies", "/v1/searches", "/v1/searches/ada/slow", "/v1/ingest_rules", "/v1/markers",
