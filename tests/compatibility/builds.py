@@ -15,6 +15,7 @@ from tests.harness import ROOT, Cluster, User, key_in, private_host, wait_until
 GOLDEN = ROOT / "tests/compatibility/golden"
 # The agent stores the absolute path of each file. This one is valid in any working directory.
 FOLLOWED_FILE = "/proc/self/cwd/followed.log"
+FOLLOWED_POD = "/proc/self/cwd/pod/0.log"
 # Debian's and the kernel's names of each architecture, by the e_machine of an ELF header.
 ARCHITECTURES = {62: ("amd64", "x86_64"), 183: ("arm64", "aarch64")}
 # Nodes that start from golden files call the recorded addresses, which must not be another test's.
@@ -46,6 +47,11 @@ def contents_of(directory):
     """Returns the modification time and the bytes of everything in a directory, by path."""
     return {path: (path.stat().st_mtime_ns, path.is_file() and hash(path.read_bytes()))
             for path in [directory, *directory.rglob("*")]}
+
+
+def container_log(*entries):
+    """Returns the text of a container's log file, for entries such as "stdout F text"."""
+    return "".join(f"2026-01-01T00:00:00.0Z {entry}\n" for entry in entries)
 
 
 def assert_same(actual, expected, what="records"):

@@ -13,8 +13,9 @@ import time
 
 import pytest
 
-from tests.compatibility.builds import (FOLLOWED_FILE, GOLDEN, PATIENCE, MixedCluster, assert_same,
-                                        contents_of, runnable)
+from tests.compatibility.builds import (FOLLOWED_FILE, FOLLOWED_POD, GOLDEN, PATIENCE,
+                                        MixedCluster, assert_same, container_log, contents_of,
+                                        runnable)
 from tests.harness import json_lines, output_of, run, wait_until
 
 ARCHIVES = sorted(pathlib.Path(os.environ.get("LIGNUM_GOLDEN", GOLDEN)).glob("*/*.tar.xz"))
@@ -96,8 +97,9 @@ class Golden(MixedCluster):
         # Without compression, the searches also read the recorded search indexes.
         self.start(3, "--config", self.directory / "logd.toml", "--compress-segments=false", *tier)
         if self.level >= 2:
-            # A backup does not have the times of trims.
-            self.check_outputs(self.expected["trims"])
+            self.check_outputs(self.expected["unrestored"])
+            assert [each["node"] for each in self.logctl_json("nodes", "ls")
+                    if each["cordoned"]] == self.expected["cordoned"]
 
     def check_outputs(self, outputs):
         for each in outputs:
@@ -219,19 +221,27 @@ def check_producer(golden):
     assert golden.logctl("read", "retried", "-o", "raw") == "first\nsecond\n"
 
 
-def check_agents(golden):
+def check_resumed(golden, path, name, positions, lines):
     """The extracted file has a new inode, so the agent must recognize it by its path and hashes."""
+    # An agent that cannot use its state file looks for the positions in the records of its host.
+    # The first run has another host, so that it depends on the file; the second has no file.
+    for stream, state, host in [(name, positions, "other"),
+                                (f"{name}-stateless", "corrupt", "golden")]:
+        (golden.directory / "corrupt").write_text("{")
+        golden.logctl("follow", path, stream, "--once", "-F", f"host={host}",
+                      "--state-file", golden.directory / state)
+        assert golden.logctl("read", stream, "-o", "raw") == lines, stream
+
+
+def check_agents(golden):
     followed = golden.directory / "followed.log"
     with followed.open("a") as file:
         file.write("new line\n")
-    # An agent that cannot use its state file looks for the positions in the records of its host.
-    # The first run has another host, so that it depends on the file; the second has no file.
-    for stream, state, host in [("agent", "positions.json", "other"),
-                                ("agent-stateless", "corrupt", "golden")]:
-        (golden.directory / "corrupt").write_text("{")
-        golden.logctl("follow", FOLLOWED_FILE, stream, "--once", "-F", f"host={host}",
-                      "--state-file", golden.directory / state)
-        assert golden.logctl("read", stream, "-o", "raw") == followed.read_text(), stream
+    check_resumed(golden, FOLLOWED_FILE, "agent", "positions.json", followed.read_text())
+    if golden.level >= 2:
+        with (golden.directory / "pod/0.log").open("a") as file:
+            file.write(container_log("stdout F new"))
+        check_resumed(golden, FOLLOWED_POD, "pod", "pod.json", "first\nsplit\nother\nnew\n")
 
 
 @since_1_0
@@ -262,6 +272,19 @@ def test_tier_is_restored(golden):
 
 
 @since_1_1
+def test_inherited_tier_is_copied(golden):
+    shutil.rmtree(golden.directory / "tier")
+    hold, = golden.directory.glob("plain/*/holds/*")
+    heir, = golden.start(1, "--config", golden.directory / "logd.toml", "--backup-url",
+                         golden.directory / "heir-tier", name="heir")
+    golden.logctl("backups", "create", golden.directory / "heir-tier")
+    wait_until(lambda: "the tier is copied" in heir.log(), "the tier is copied", PATIENCE)
+    assert not hold.exists()
+    shutil.rmtree(golden.directory / "plain")
+    golden.check_contents()
+
+
+@since_1_1
 def test_untiered_backup_is_restored(golden):
     golden.expected = golden.expected["untiered"]
     golden.check_backup("untiered")
@@ -274,6 +297,7 @@ def test_tier_survives_new_backups_and_expiry(golden):
     for path in tier.glob("*/data/*"):
         os.utime(path, (1, 1))
     golden.start_nodes()
+    assert "ran on other hosts" in golden.logctl_error("backups", "create", tier)
     done = golden.run_logctl("backups", "create", tier, "--retention", "1ms", *CLAIM)
     output_of(done)
     assert re.search(r"deleted \d+ old backup", done.stderr)
@@ -295,6 +319,23 @@ def test_retention_marker_stops_the_default_expiry(golden):
     golden.wait_until_ready()
     wait_until(lambda: any("was last set to forever" in node.log() for node in golden.nodes),
                "a node declines to expire backups", PATIENCE)
+
+
+@since_1_1
+def test_refused_copy_stays_refused(golden):
+    (golden.directory / "copy-addresses").rename(golden.directory / "node3/data/addresses")
+    node = golden.add_node(name="node3")
+    assert not node.try_start()
+    assert node.process.returncode == 7 and "old copy" in node.log()
+
+
+@since_1_1
+def test_deletions_are_undone(golden):
+    golden.start_nodes()
+    for phase in golden.expected["phases"]:
+        golden.logctl("streams", "undo", f"pending-{phase}")
+        golden.logctl("streams", "undo", f"returned-{phase}", "--replace")
+        assert len(golden.logctl_json("read", f"returned-{phase}")) == 3
 
 
 @since_1_1

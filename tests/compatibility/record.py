@@ -6,16 +6,20 @@ It writes golden/VERSION/ARCHITECTURE.tar.xz, which contains:
 
     node1, node2, node3   the data directories of a cluster that was killed under load, and
                           earlier snapshot files of them (since 1.1)
+    copy-addresses        the file `addresses` of a refused copy of node3 (since 1.1)
     tier                  its backup location, with the only copy of the offloaded records
                           (since 1.1)
     plain, encrypted      two backups from just before that load, and backup.key
                           (format 2 since 1.1)
     untiered              a backup of format 1, from before any stream was tiered (since 1.1)
+    heir, heir-tier       a node that was restored from plain, and its backup location, into which
+                          it has yet to copy the offloaded records (since 1.1)
     expected.json         logctl commands with their output, and other expected results
-    logd.toml, contexts.toml, login, cursor, positions.json, followed.log, *.jwt
+    logd.toml, contexts.toml, login, cursor, positions.json, followed.log, pod*, *.jwt
 
 Nothing in it may expire, except what no setting can keep: the users of single sign-on, and the
-states of rules. Those are checked with the clock set back.
+states of rules. Those are checked with the clock set back. A deletion that has become due still
+waits for an hour after a start.
 
 Extend it when a release stores something new. Create that both before and after the restart in
 fill(), so that it is in the snapshot files as well as in the logs. To try a change, record with
@@ -24,6 +28,7 @@ fill(), so that it is in the snapshot files as well as in the logs. To try a cha
 
 import argparse
 import contextlib
+import gzip
 import json
 import pathlib
 import shutil
@@ -34,8 +39,8 @@ import tempfile
 import threading
 import time
 
-from tests.compatibility.builds import (FOLLOWED_FILE, GOLDEN, PATIENCE, MixedCluster,
-                                        architecture_of, runnable)
+from tests.compatibility.builds import (FOLLOWED_FILE, FOLLOWED_POD, GOLDEN, PATIENCE,
+                                        MixedCluster, architecture_of, container_log, runnable)
 from tests.harness import json_lines, output_of, run, wait_until
 from tests.harness.kafka import connect
 from tests.harness.sso import SigningKey, base64url
@@ -65,9 +70,11 @@ level = "info"
 CENTURY_MS = 100 * 365 * 86_400_000
 # The suffixes of the objects that are created before and after the restart.
 PHASES = ["saved", "logged"]
+CORDONED = {"saved": 2, "logged": 3}
 STREAMS = ["app", "grown", "moved", "trimmed", "table", "retried", "limited", "wide", "objects",
            "agent", "agent-stateless",
-           *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered") for phase in PHASES)]
+           *(f"{kind}-{phase}" for kind in ("topic", "cut", "tiered", "pushed", "returned")
+             for phase in PHASES)]
 # What logctl does not print: sets, who may own rules, and which streams are topics or were dropped.
 PATHS = ["/v1/markers", "/v1/receivers",
          "/v1/streams?names=true&only=app,topic-saved,topic-logged,dropped-saved,dropped-logged"]
@@ -163,7 +170,8 @@ def add_documents(cluster, phase):
     """Adds every kind of document with all its fields, and removes one."""
     objects = {
         "policies": [{"name": f"{phase}-*", "shard_count": 2, "retention": "30d",
-                      "retention_bytes": "1GiB", "local_retention": "7d", "evict": "after:6h"}],
+                      "retention_bytes": "1GiB", "local_retention": "7d", "evict": "after:6h",
+                      "divert": "never"}],
         "ingest_rules": [{"name": f"mask-{phase}", "streams": [f"web-{phase}*"],
                           "query": r'| mask "pin=(\d+)"'},
                          {"name": f"drop-{phase}", "streams": [f"web-{phase}"], "query": "healthz",
@@ -255,13 +263,46 @@ def add_single_sign_on(cluster, phase):
 
 
 def add_topics(cluster, phase):
-    """Creates two streams through Kafka, and deletes one by its ID, which drops its shard."""
+    """Creates two streams through Kafka, and deletes one by its ID."""
     kafka = connect(cluster.nodes[0], cluster.ada)
     with kafka.file:
         for topic in f"topic-{phase}", f"dropped-{phase}":
             assert kafka.create(topic, {})[0] == 0
             append(cluster, topic, range(5))
         assert kafka.delete_by_id(f"dropped-{phase}") == 0
+
+
+def add_pushed_stream(cluster, phase):
+    """Adds shards, which a replay must place in the same groups, and records with an origin."""
+    stream = f"pushed-{phase}"
+    cluster.logctl("streams", "create", stream, "--shards", "5", "--divert", "pushes")
+    cluster.logctl("streams", "set", stream, "--shards", "10")
+    append(cluster, stream, range(40))
+    cluster.logctl("append", stream, "--json",
+                   stdin='{"message":"parsed","ts":"2026-01-01T00:00:00Z","severity":"WARNING"}\n')
+
+
+def add_deletions(cluster, phase):
+    """Leaves deletions that have ended, that were undone, and that are pending."""
+    def lower_retention(stream):
+        cluster.logctl("streams", "set", stream, "--retention", "1ms", "--retention-bytes", "1B")
+
+    returned, lowered, pending = (f"{kind}-{phase}" for kind in ("returned", "lowered", "pending"))
+    for stream in returned, lowered, pending:
+        append(cluster, stream, range(5), "--create")
+    cluster.logctl("settings", "set", "streams.undo_window", "1s")
+    # Only the purge of the deleted topic drops its shard.
+    add_topics(cluster, phase)
+    lower_retention(lowered)
+    wait_until(lambda: "dropped" not in cluster.logctl("streams", "ls", "--deleted")
+               and not cluster.logctl("read", lowered), "the deletions have ended", PATIENCE)
+    cluster.logctl("settings", "set", "streams.undo_window", "365d")
+    cluster.logctl("streams", "delete", returned, "--yes")
+    append(cluster, returned, range(5, 8), "--create")
+    cluster.logctl("streams", "undo", returned, "--replace")
+    lower_retention(returned)
+    cluster.logctl("streams", "undo", returned)
+    lower_retention(pending)
 
 
 def add_trim(cluster, phase):
@@ -279,10 +320,18 @@ def add_trim(cluster, phase):
 
 
 def add_level_2(cluster, phase):
-    """Adds what feature level 2 stores, except for the tier. Returns the command of add_trim()."""
-    for add in add_documents, add_single_sign_on, add_rules, add_topics:
+    """Adds what feature level 2 stores, except for the tier.
+
+    Returns the commands whose output a restore changes, as it forgets the times of trims and
+    cancels pending limits.
+    """
+    setting = {"saved": ["limits.disk_min", "1GiB"], "logged": ["limits.disk_default", "95%"]}
+    cluster.logctl("settings", "set", *setting[phase])
+    cluster.logctl("nodes", "cordon", CORDONED[phase])
+    for add in add_documents, add_single_sign_on, add_rules, add_pushed_stream, add_deletions:
         add(cluster, phase)
-    return add_trim(cluster, phase)
+    return [add_trim(cluster, phase),
+            *(["streams", "describe", f"{kind}-{phase}"] for kind in ("lowered", "pending"))]
 
 
 def offload(cluster, stream):
@@ -322,6 +371,27 @@ def add_tiered_stream(cluster, phase):
     append(cluster, stream, range(220, 250))
 
 
+def add_pod_agents(cluster):
+    """Leaves positions in a compressed file, and in records that span its rotation."""
+    def follow():
+        for stream, state in ("pod", "pod.json"), ("pod-stateless", "lost-pod.json"):
+            cluster.logctl("follow", FOLLOWED_POD, stream, "--once", "--create", "-F",
+                           "host=golden", "--state-file", cluster.directory / state)
+
+    log = cluster.directory / "pod/0.log"
+    log.parent.mkdir()
+    log.write_text(container_log("stdout F first"))
+    follow()
+    log.with_name("0.log.1.gz").write_bytes(
+        gzip.compress(container_log("stdout F first", "stdout P sp").encode()))
+    log.unlink()
+    # Rotated files are ordered by their times, which are coarse.
+    time.sleep(0.1)
+    log.write_text(container_log("stdout P l", "stderr F other", "stdout F it"))
+    follow()
+    assert '"compression"' in (cluster.directory / "pod.json").read_text()
+
+
 def add_clients(cluster):
     """Leaves consumers, a producer, agents, an alert and documents. Returns the producer's ID."""
     cluster.logctl("read", "app", "-n", "700", "--group", "billing")
@@ -337,6 +407,7 @@ def add_clients(cluster):
     for stream, state in ("agent", "positions.json"), ("agent-stateless", "lost.json"):
         cluster.logctl("follow", FOLLOWED_FILE, stream, "--once", "--create", "-F", "host=golden",
                        "--state-file", cluster.directory / state)
+    add_pod_agents(cluster)
     producer = json.loads(cluster.https("/v1/producers", b""))["producer"]
     cluster.https(f"/v1/streams/retried/records?producer={producer}&sequence=0", b"first")
     return producer
@@ -364,8 +435,9 @@ def outputs_of(cluster, commands):
 
 def observe_settings(cluster):
     kinds = ["users", "roles", "sso", "alerts", "metrics", "receivers", "policies", "searches",
-             "ingest-rules"]
-    return {"outputs": outputs_of(cluster, [[kind, "ls"] for kind in kinds]),
+             "ingest-rules", "settings"]
+    listings = [[kind, "ls"] for kind in kinds] + [["streams", "ls", "--deleted"]]
+    return {"outputs": outputs_of(cluster, listings),
             "replies": {path: stable(json.loads(cluster.https(path))) for path in PATHS},
             "audit_head": cluster.logctl("audit", "verify").split()[-1]}
 
@@ -379,7 +451,7 @@ def observe(cluster):
                   "2026-01-01T00:03:20Z"],
                  ["count", "app", "--by", "host,level"], ["count", "app", "--query", "timeout"],
                  ["consumers", "describe", "billing"], ["consumers", "describe", "archive"],
-                 ["read", "lossy", "--skip-gaps"],
+                 ["read", "lossy", "--skip-gaps"], ["read", "pending-*"],
                  ["read", "tiered-*", "--query", "timeout host:web1"],
                  ["read", "tiered-*", "--since", "2026-01-01T00:03:00Z", "--until",
                   "2026-01-01T00:03:20Z"],
@@ -400,6 +472,13 @@ def back_up(cluster):
         # Each location must accept the loss in "lossy". Earlier backups would fail to verify.
         cluster.logctl("backups", "create", cluster.directory / name, "--accept-loss", "--yes",
                        "--retention", "1ms", *flags)
+
+
+def add_heir(cluster):
+    """Leaves a hold in the backup, and a reference to it that is valid in any working directory."""
+    output_of(cluster.run(cluster.programs / "logd", "restore", "/proc/self/cwd/plain", "--data",
+                          "heir/data", "--backup-url", cluster.directory / "heir-tier",
+                          "--token-file", cluster.token, "--old-cluster-is-gone"))
 
 
 def kill_under_load(cluster):
@@ -474,6 +553,14 @@ def save_snapshot_files(cluster):
         shutil.copytree(node.data / "snapshots", node.directory / "earlier-snapshots")
 
 
+def save_refusal(cluster, copy):
+    """Starts a copy of a running node's data directory, and keeps only the file that marks it."""
+    done = cluster.run(cluster.programs / "logd", "--data", copy, "--listen", "127.0.0.1:0")
+    assert done.returncode == 7, done.stderr
+    (copy / "addresses").rename(cluster.directory / "copy-addresses")
+    shutil.rmtree(copy)
+
+
 def fill(cluster):
     """Creates all state on a new cluster, and returns the expected results."""
     cluster.start(3)
@@ -481,7 +568,7 @@ def fill(cluster):
     add_access(cluster)
     add_streams(cluster)
     add_compacted_stream(cluster)
-    trims = [add_level_2(cluster, "saved")]
+    unrestored = add_level_2(cluster, "saved")
     untiered = observe_settings(cluster)
     untiered["outputs"] += outputs_of(cluster, [["read", stream]
                                                 for stream in ("moved", "trimmed", "table")])
@@ -495,10 +582,12 @@ def fill(cluster):
     # segments get search indexes in separate files if they are not compressed.
     for node in cluster.nodes:
         node.stop()
+    copy = shutil.copytree(cluster.nodes[2].data, cluster.directory / "copy")
     for node in cluster.nodes:
         node.flags = [*node.flags, "--compress-segments=false", "--seal-after", "off"]
         node.start()
     cluster.wait_until_ready()
+    save_refusal(cluster, copy)
     append(cluster, "app", range(2000, 3500))
     # This seals the active segment of both groups, which has up to 1 MiB.
     cluster.logctl("streams", "create", "filler", "--shards", "2")
@@ -510,28 +599,32 @@ def fill(cluster):
                                  for n in range(44)))
     wait_for_segments(cluster, lambda group: any(group.glob("*.index")), "search indexes")
     save_snapshot_files(cluster)
-    trims.append(add_level_2(cluster, "logged"))
+    unrestored += add_level_2(cluster, "logged")
     add_tiered_stream(cluster, "logged")
-    return {"phases": PHASES, "untiered": untiered, "trims": outputs_of(cluster, trims),
-            "rule_states": rule_states, "producer": add_clients(cluster), **save_cursors(cluster),
-            **observe(cluster)}
+    return {"phases": PHASES, "untiered": untiered, "unrestored": outputs_of(cluster, unrestored),
+            "cordoned": sorted(CORDONED.values()), "rule_states": rule_states,
+            "producer": add_clients(cluster), **save_cursors(cluster), **observe(cluster)}
 
 
 def record(programs, directory):
     (directory / "logd.toml").write_text(SETTINGS)
-    for name in "tier", "plain", "encrypted", "untiered":
+    for name in "tier", "plain", "encrypted", "untiered", "heir", "heir-tier":
         (directory / name).mkdir()
     flags = ["--config", directory / "logd.toml", "--backup-url", directory / "tier"]
     with MixedCluster(programs, flags, directory=directory) as cluster:
         expected = fill(cluster)
         back_up(cluster)
+        add_heir(cluster)
         expected["acknowledged"] = kill_under_load(cluster)
     expected["time"] = time.time()
     tear_tail(cluster, cluster.nodes[1])
     uses = {part["use"] for node in cluster.nodes for _, part in file_map(cluster, node)}
     assert uses >= {"compressed_segment", "search_index", "torn"}, uses
-    assert all(any(node.data.glob("snapshots/*/snapshot-*")) for node in cluster.nodes)
-    assert any(directory.glob("tier/*/retention/*"))
+    for pattern in "snapshots/*/snapshot-*", "groups/*/summaries":
+        assert all(any(node.data.glob(pattern)) for node in cluster.nodes), pattern
+    for pattern in ("tier/*/retention/*", "tier/*/tier/head", "heir-tier/*/tier/parent",
+                    "plain/*/holds/*"):
+        assert any(directory.glob(pattern)), pattern
     (directory / "expected.json").write_text(json.dumps(expected, ensure_ascii=False),
                                              encoding="utf-8")
 
@@ -540,7 +633,7 @@ def archive(directory, path):
     def normalize(member):
         # The node recreates its reserve, which is 16 MiB of zeros. The others are not inputs.
         name = pathlib.PurePath(member.name).name
-        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json",
+        if name in ("reserve", "log", "LOG", "LOG.old", "lost.json", "lost-pod.json",
                     "ca.pem") or name.endswith(".lock"):
             return None
         member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
