@@ -45,6 +45,10 @@ function(lignum_python_test name)
   add_test(NAME ${name} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     COMMAND env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 ${ARG_ENVIRONMENT} ${SYSTEM_PYTHON3} -B ${command})
   list(APPEND ARG_LABELS e2e)
+  # A sanitizer makes each of the many starts of logctl several times slower.
+  if(LIGNUM_SANITIZE)
+    math(EXPR ARG_TIMEOUT "3 * ${ARG_TIMEOUT}")
+  endif()
   set_tests_properties(${name} PROPERTIES
     LABELS "${ARG_LABELS}" TIMEOUT ${ARG_TIMEOUT} SKIP_RETURN_CODE 77)
 endfunction()
