@@ -15,7 +15,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -208,7 +207,6 @@ bool LiveCluster::wait_until_redundant(milliseconds timeout, bool despite_errors
                            !status.out.contains("\"failure_tolerance\":0,") &&
                            !status.out.contains("\"failure_tolerance\":-");
     if (has_spare && (despite_errors || status.exit_code == 0)) return true;
-    std::this_thread::sleep_for(milliseconds(100));
   }
   return false;
 }
