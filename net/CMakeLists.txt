@@ -183,7 +183,7 @@ lignum_library(lignum_logql
     logql/stages.cc
     logql/template.cc
   PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
-  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2 PkgConfig::UTF8PROC)
+  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
 
 # Runs LogQL queries through a client.
 lignum_library(lignum_logql_runner FRONT_END

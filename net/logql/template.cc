@@ -4,7 +4,6 @@
 #include <re2/re2.h>
 #include <re2/stringpiece.h>
 #include <string.h>  // NOLINT(modernize-deprecated-headers): memmem is not in <cstring>.
-#include <utf8proc.h>
 
 #include <algorithm>
 #include <array>
@@ -163,10 +162,8 @@ Result<Value> change_case(const Call& call) {
   std::string out;
   for (std::string_view rest = call.subject(); !rest.empty();) {
     const query::Character next = query::character_at(rest, 0);
-    std::int32_t code = next.code == query::Character::kInvalid ? 0xFFFD : next.code;
-    // Unicode's simple mappings, which Go uses, have no capital for this letter; utf8proc has one.
-    if (code != U'ß') code = upper ? utf8proc_toupper(code) : utf8proc_tolower(code);
-    query::append_character(code, out);
+    const std::int32_t code = next.code == query::Character::kInvalid ? 0xFFFD : next.code;
+    query::append_character(upper ? query::uppercase_of(code) : query::lowercase_of(code), out);
     rest.remove_prefix(next.bytes);
   }
   return out;

@@ -233,6 +233,13 @@ void append_character(std::int32_t code, std::string& out) {
   for (const utf8proc_uint8_t byte : std::span(bytes).first(count)) out += static_cast<char>(byte);
 }
 
+std::int32_t uppercase_of(std::int32_t code) {
+  // Unicode has no simple mapping for this letter, but utf8proc adds one.
+  return code == U'ß' ? code : utf8proc_toupper(code);
+}
+
+std::int32_t lowercase_of(std::int32_t code) { return utf8proc_tolower(code); }
+
 std::size_t skip_ascii(std::string_view text, std::size_t from) {
   constexpr std::uint64_t kHighBits = 0x8080808080808080;
   for (std::uint64_t eight = 0; from + sizeof eight <= text.size(); from += sizeof eight) {

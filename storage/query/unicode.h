@@ -31,6 +31,9 @@ struct Character {
 // Decodes the character that begins at `at`, which is less than text.size().
 [[nodiscard]] Character character_at(std::string_view text, std::size_t at);
 void append_character(std::int32_t code, std::string& out);
+// Unicode's simple case mappings, which map one character to one and depend on no locale.
+[[nodiscard]] std::int32_t uppercase_of(std::int32_t code);
+[[nodiscard]] std::int32_t lowercase_of(std::int32_t code);
 
 // Returns the position of the first byte outside of ASCII at or after `from`, or text.size().
 [[nodiscard]] std::size_t skip_ascii(std::string_view text, std::size_t from);
