@@ -65,7 +65,7 @@ def level_of(archive):
     """Returns the feature level that an archive uses, or 0 if it is from before version 1.0."""
     if archive.parent.name == "pre-1.0":
         return 0
-    # The version cannot tell, because a build has that of the last release until the next one.
+    # The version cannot tell, because not every release has a new feature level.
     return 2 if "tier/" in output_of(run("tar", "-tf", archive)).split() else 1
 
 

@@ -39,6 +39,7 @@ import tempfile
 import threading
 import time
 
+from tests.compatibility import builds
 from tests.compatibility.builds import (FOLLOWED_FILE, FOLLOWED_POD, GOLDEN, PATIENCE,
                                         MixedCluster, architecture_of, container_log, runnable)
 from tests.harness import json_lines, output_of, run, wait_until
@@ -651,6 +652,8 @@ def main():
     parser.add_argument("--output", type=pathlib.Path, default=GOLDEN,
                         help="a directory to use instead of golden")
     arguments = parser.parse_args()
+    # Tests expect to run on another host than the recording, and private_host() never returns this.
+    builds.HOST = "127.19.0.1"
     architecture, _ = architecture_of(arguments.programs)
     programs = runnable(arguments.programs.resolve())
     target = arguments.output / output_of(run(programs / "logd",
