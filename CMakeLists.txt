@@ -1,18 +1,20 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(lignum VERSION 1.1.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
 # The version that the programs print. Only the commit of a release lacks the suffix.
 set(LIGNUM_VERSION ${PROJECT_VERSION}-dev CACHE INTERNAL "")
 
-# clang-19 on libstdc++: g++ 12 destroys temporaries inside `co_await` expressions twice.
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  message(FATAL_ERROR
-    "g++ ${CMAKE_CXX_COMPILER_VERSION} miscompiles temporaries inside co_await; "
-    "use clang-19 (./dev setup installs it, the presets choose it) or g++ 13 or newer")
+# The presets use GCC. Those for sanitizers, coverage, lint and cross-compiling use clang.
+if((CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+   OR (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22))
+  message(FATAL_ERROR "Lignum needs GCC 16 or clang 22, but ${CMAKE_CXX_COMPILER} is "
+    "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}; run ./dev setup")
 endif()
 
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# There are no modules, and scanning for them would preprocess every source twice.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
@@ -22,7 +24,7 @@ option(LIGNUM_TESTS "Build the tests" ON)
 option(LIGNUM_FUZZ "Build the libFuzzer targets (clang)" OFF)
 set(LIGNUM_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 option(LIGNUM_MUTANTS "Patch in the deliberate bugs of jepsen/mutants; for testing only" OFF)
-option(LIGNUM_PCH "Parse widely used headers once, not in every file (clang)" OFF)
+option(LIGNUM_PCH "Parse widely used headers once, not in every file" OFF)
 option(LIGNUM_UNITY "Compile several sources of a library at once" OFF)
 set(LIGNUM_EDITED "" CACHE STRING "Sources to take out of their unity batches; set by ./dev")
 option(LIGNUM_COVERAGE "Count what is run, for llvm-cov" OFF)
@@ -32,7 +34,7 @@ find_package(Threads REQUIRED)
 if(LIGNUM_STATIC)
   include(server/deploy/static_libraries.cmake)
 else()
-  find_package(Boost 1.81 REQUIRED COMPONENTS json)
+  find_package(Boost 1.81 CONFIG REQUIRED COMPONENTS json)
   find_package(Protobuf REQUIRED)
   find_package(leveldb REQUIRED)
   find_package(CLI11 REQUIRED)
@@ -66,11 +68,24 @@ target_compile_options(lignum_flags INTERFACE
   -pthread -fPIC
   # Keeps the path of the checkout out of __FILE__, so that ccache can serve other checkouts.
   -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=
-  -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wswitch-enum -Wnon-virtual-dtor -Wold-style-cast
-  $<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>
-  # Options are given by designated initializers, which leave the others at their defaults.
-  $<$<CXX_COMPILER_ID:Clang>:-Wno-missing-designated-field-initializers>
+  -Wall -Wextra -Wpedantic -Wconversion -Wswitch-enum -Wnon-virtual-dtor -Wold-style-cast
   $<$<BOOL:${LIGNUM_WERROR}>:-Werror>)
+# Options are given by designated initializers, which leave the other fields at their defaults.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  target_compile_options(lignum_flags INTERFACE
+    -Wshadow -Wthread-safety -Wno-missing-designated-field-initializers)
+else()
+  # GCC's -Wshadow also objects to a parameter of a constructor or a lambda that is named like the
+  # value it receives.
+  target_compile_options(lignum_flags INTERFACE -Wno-missing-field-initializers
+    # These come from the optimizer, which reports paths of the standard library that cannot run.
+    -Wno-array-bounds -Wno-free-nonheap-object -Wno-maybe-uninitialized -Wno-stringop-overflow
+    -Wno-stringop-overread
+    # GoogleTest's assertions contain an `else`, so every one of them after an `if` is reported.
+    -Wno-dangling-else
+    # In a unity build, every source looks like a header.
+    -Wno-subobject-linkage)
+endif()
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   # On arm64, char is unsigned by default.
   target_compile_options(lignum_flags INTERFACE -fsigned-char)
@@ -123,16 +138,22 @@ endif()
 function(lignum_precompile name kind)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/${name}.cc CONTENT "")
   add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/${name}.cc)
-  target_link_libraries(${name} PRIVATE lignum_flags)
+  target_link_libraries(${name} PRIVATE lignum_flags fmt::fmt)
   target_precompile_headers(${name} PRIVATE ${ARGN})
-  target_compile_options(${name} PRIVATE ${lignum_${kind}_options} "SHELL:-Xclang -fno-pch-timestamp")
+  target_compile_options(${name} PRIVATE ${lignum_${kind}_options}
+    "$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
   set_target_properties(${name} PROPERTIES
     CXX_COMPILER_LAUNCHER "${PROJECT_SOURCE_DIR}/tests/support/precompile.sh;${PROJECT_SOURCE_DIR}")
 endfunction()
 if(LIGNUM_PCH)
-  # CMake also includes the header itself, by an absolute path: ccache would then find nothing that
-  # another checkout has compiled.
-  set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -include-pch <PCH_FILE>)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    # CMake also includes the header itself, by an absolute path: ccache would then find nothing
+    # that another checkout has compiled.
+    set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -include-pch <PCH_FILE>)
+  else()
+    # Without this, ccache passes every file that uses the header to the compiler.
+    list(APPEND CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -fpch-preprocess)
+  endif()
   # CMake would declare it a system header, which turns off the warnings in our own headers.
   set(CMAKE_PCH_PROLOGUE "")
   foreach(kind library front_end test stress)
@@ -191,6 +212,8 @@ function(lignum_compile_as name kind)
   if(NOT LIGNUM_PCH)
     return()
   endif()
+  # GCC rejects the header unless fmt's macros are defined as they were when it was compiled.
+  target_link_libraries(${name} PRIVATE fmt::fmt)
   # Targets that do not use the core of the server must not be rebuilt when its headers change.
   get_target_property(linked ${name} LINK_LIBRARIES)
   if("${name};${linked};" MATCHES "lignum_(group|service|kafka|http|app|simulator|runs);")

@@ -150,7 +150,9 @@ TlsEngine::TlsEngine(std::shared_ptr<SSL_CTX> context, Role role, PeerKeys peer_
   }
   SSL_set_connect_state(ssl_);
   SSL_set_verify(ssl_, SSL_VERIFY_PEER, nullptr);
-  CHECK(SSL_set_tlsext_host_name(ssl_, std::string(kNodeServerName).c_str()) == 1);
+  // This is the macro SSL_set_tlsext_host_name, without its old-style cast.
+  CHECK(SSL_ctrl(ssl_, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
+                 std::string(kNodeServerName).data()) == 1);
 }
 
 TlsEngine::~TlsEngine() { SSL_free(ssl_); }

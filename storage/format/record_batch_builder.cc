@@ -101,7 +101,7 @@ Result<void> BatchBuilder::add(const RecordInput& record) {
   const std::size_t at = batch_.size();
   if (empty()) batch_.reserve(expected_bytes_);
   batch_.resize(at + sizes.total);
-  RecordWriter writer(std::span(batch_).subspan(at));
+  RecordWriter writer{std::span(batch_).subspan(at)};
   writer.varint(static_cast<std::int64_t>(sizes.body));
   writer.byte(0);
   writer.varint(delta);

@@ -42,7 +42,7 @@ void append_empty_record(const RecordFields& record, std::optional<std::string_v
                             (header ? text_bytes(*header) + text_bytes(header_value) : 0);
   append_varint(out, static_cast<std::int64_t>(bytes));
   out.resize(out.size() + bytes);
-  RecordWriter writer(std::span(out).last(bytes));
+  RecordWriter writer{std::span(out).last(bytes)};
   writer.byte(record.placeholder ? kPlaceholderAttribute : 0);
   writer.varint(record.timestamp_delta);
   writer.varint(record.offset_delta);

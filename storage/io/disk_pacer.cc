@@ -27,8 +27,8 @@ DiskPacer* DiskPacer::of(int descriptor) {
     Mutex mutex;
     std::map<dev_t, DiskPacer> by_device GUARDED_BY(mutex);
   };
-  // The thread of a backup that hangs can outlive main().
-  [[clang::no_destroy]] static Pacers pacers;
+  // The thread of a backup that hangs can outlive main(), so this is never destroyed.
+  static Pacers& pacers = *new Pacers;
   const MutexLock lock(pacers.mutex);
   return &pacers.by_device[status.st_dev];
 }

@@ -72,7 +72,7 @@ Result<std::unique_ptr<File>> open_segment(Directory& directory, std::string_vie
                                            std::shared_ptr<columns::ColumnCache> cache) {
   TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
   TRY_ASSIGN(compressed, columns::is_column_file(*file));
-  if (!compressed) return std::move(file);
+  if (!compressed) return file;
   const auto reader = columns::ColumnReader::open(std::move(file), std::move(cache));
   if (reader) return std::make_unique<columns::ColumnFile>(*reader);
   if (reader.error().code() == Errc::kUnsupported) {

@@ -54,8 +54,8 @@ ReplicaId next_leader(ModelCluster& cluster, const ReplicaId& lost) {
 TEST(Priority, ReplicaWithoutDelayIsElected) {
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
-    const ReplicaId favoured = testing::replica(seed % kReplicas);
-    const ReplicaId other = testing::replica((seed + 1) % kReplicas);
+    const ReplicaId favoured = testing::replica(static_cast<std::uint32_t>(seed % kReplicas));
+    const ReplicaId other = testing::replica(static_cast<std::uint32_t>((seed + 1) % kReplicas));
     ModelCluster cluster = cluster_of(seed, favoured);
     // Check the first election, and the election after another leader is lost.
     EXPECT_EQ(next_leader(cluster, other), favoured);
@@ -70,7 +70,7 @@ TEST(Priority, ReplicaWithoutDelayIsElected) {
 TEST(Priority, DelayedReplicaTakesOverFromLostLeader) {
   for (std::uint64_t seed = 1; seed <= kSeeds; ++seed) {
     SCOPED_TRACE(seed);
-    const ReplicaId favoured = testing::replica(seed % kReplicas);
+    const ReplicaId favoured = testing::replica(static_cast<std::uint32_t>(seed % kReplicas));
     ModelCluster cluster = cluster_of(seed, favoured);
     ASSERT_TRUE(cluster.heal(kPatience));
     ASSERT_EQ(cluster.leader(), favoured);

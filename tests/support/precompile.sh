@@ -17,7 +17,7 @@ for argument in "$@"; do
   esac
   previous=$argument
 done
-[[ $output == *.pch ]] || exec "$@"
+[[ $output == *.[gp]ch ]] || exec "$@"
 
 rm -f "$output.sum"
 "$@"

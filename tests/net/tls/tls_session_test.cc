@@ -302,7 +302,10 @@ class ForeignClient {
     ssl_.reset(SSL_new(context_.get()), SSL_free);
     SSL_set_connect_state(ssl_.get());
     SSL_set_bio(ssl_.get(), BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
-    if (!name.empty()) SSL_set_tlsext_host_name(ssl_.get(), name.c_str());
+    if (!name.empty()) {
+      SSL_ctrl(ssl_.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
+               std::string(name).data());
+    }
   }
 
   Buffer turn(Bytes received) {

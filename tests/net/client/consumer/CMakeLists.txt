@@ -1,5 +1,5 @@
 # An external project that uses only what find_package(lignum) provides.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES CXX)
 find_package(lignum 1.0 REQUIRED)
 add_executable(consumer main.cc)
