@@ -58,9 +58,8 @@ void restore_header_fields(const BlockBatch& described, std::span<std::byte> bat
 }  // namespace
 
 BlockReader::BlockReader(const PartSource& source, const Dictionary& dictionary, BlockHeader header)
-    : context_{.source = source,
-               .dictionary = dictionary,
-               .budget = DecodeBudget(kBlockMemoryBytesMax)},
+    : context_{
+          .source = source, .dictionary = dictionary, .budget = DecodeBudget(kBlockMemoryBytesMax)},
       header_(std::move(header)) {}
 
 Result<std::unique_ptr<BlockReader>> BlockReader::open(const PartSource& source,

@@ -390,10 +390,10 @@ class Parser {
   static NumberRange side(Operator meaning, const Number& number) {
     NumberRange range;
     const bool upwards = meaning == Operator::kAbove || meaning == Operator::kAtLeast;
-    (upwards ? range.low : range.high) = NumberBound{
-        .rounded = number.rounded,
-        .digits = std::string(number.digits),
-        .excluded = meaning == Operator::kAbove || meaning == Operator::kBelow};
+    (upwards ? range.low : range.high) =
+        NumberBound{.rounded = number.rounded,
+                    .digits = std::string(number.digits),
+                    .excluded = meaning == Operator::kAbove || meaning == Operator::kBelow};
     return range;
   }
 

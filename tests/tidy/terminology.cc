@@ -53,8 +53,9 @@ constexpr std::array<std::string_view, 2> kExemptPaths = {"docs/STYLE.md", "test
 
 // Lines that contain one of these are exempt.
 constexpr std::array<std::string_view, 3> kExemptText = {
-    "http::verb", "http/verb.hpp",  // Beast
-    "\"lane {}\"",                  // names a random stream, so recorded seeds depend on it
+    "http::verb",
+    "http/verb.hpp",  // Beast
+    "\"lane {}\"",    // names a random stream, so recorded seeds depend on it
 };
 
 // Splits at non-letters and at the start of each CamelCase part, and converts to lower case.
