@@ -10,14 +10,15 @@ ARG BASE=docker.io/library/debian:12
 # The stage that provides /src/build/image: build or prebuilt.
 ARG STAGE=build
 
-# The toolchain. ./dev runs itself here on systems that it does not support.
+# ./dev runs itself here on systems that it does not support. It then mounts build/, which would
+# hide g++, CMake and Python, so it installs those on first use.
 FROM ${BASE} AS dev
+COPY --from=docker.io/mambaorg/micromamba:2.9.0 /bin/micromamba /usr/local/bin/
 WORKDIR /src
-COPY dev ./
-RUN ./dev setup --yes
+COPY dev .python-version ./
+RUN ./dev setup --yes --tools=
 
 FROM dev AS build
-RUN apt-get update -qq && apt-get install -qq --yes --no-install-recommends ca-certificates
 COPY . .
 RUN ./dev dist && server/deploy/image/stage.sh
 

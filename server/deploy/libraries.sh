@@ -23,7 +23,7 @@ case $ARCH in
   arm64) readonly CPU=aarch64 ;;
   *) die "unknown architecture '$ARCH'; use amd64 or arm64" ;;
 esac
-readonly LLVM=19 SUITE=bookworm TRIPLE=$CPU-linux-gnu
+readonly LLVM=22 SUITE=bookworm TRIPLE=$CPU-linux-gnu
 readonly SYSROOT=$PWD/build/sysroot-$ARCH
 readonly LIB=$SYSROOT/usr/lib/$TRIPLE
 # The apt state, downloads, sources and logs.

@@ -269,14 +269,16 @@ test_rpm_scripts_manage_the_user_and_the_service() {
 
 # Within this mount namespace, the static programs take the place of those in build/dev.
 run_cluster_tests() {
-  local program as_user=()
+  local program ctest as_user=()
+  # sudo resets PATH, which then has no ctest, or an older one.
+  ctest=$(sed -n 's/^CMAKE_CTEST_COMMAND:INTERNAL=//p' build/dev/CMakeCache.txt)
   [ -z "${SUDO_UID:-}" ] ||
     as_user=(setpriv --reuid "$SUDO_UID" --regid "${SUDO_GID:?}" --init-groups --reset-env)
   for program in logd logctl; do mount --bind "$PROGRAMS/$program" "build/dev/bin/$program"; done
   say "jepsen refuses the static logd"
   expect 'did not load liblignum_faults.so' \
     build/dev/bin/jepsen live --time 1s --report "$work_dir/report.html"
-  "${as_user[@]}" ctest --test-dir build/dev --parallel "$(nproc)" --output-on-failure \
+  "${as_user[@]}" "$ctest" --test-dir build/dev --parallel "$(nproc)" --output-on-failure \
     --no-tests=error -L e2e -E '^Live\.'
 }
 
