@@ -214,6 +214,8 @@ build_curl() {
 
 # Journal files may be compressed with any of the three algorithms.
 build_systemd() {
+  # The build needs Jinja, which Debian installs only for its own Python.
+  local PATH=/usr/bin:$PATH
   enter_source libsystemd-dev
   # The build insists on libmount, which libsystemd does not use.
   printf 'Name: mount\nDescription: placeholder\nVersion: 2.38\n' >mount.pc
