@@ -16,7 +16,7 @@ import pytest
 from tests.compatibility.builds import (FOLLOWED_FILE, FOLLOWED_POD, GOLDEN, PATIENCE,
                                         MixedCluster, assert_same, container_log, contents_of,
                                         runnable)
-from tests.harness import json_lines, output_of, run, wait_until
+from tests.harness import json_lines, missing, output_of, run, wait_until
 
 ARCHIVES = sorted(pathlib.Path(os.environ.get("LIGNUM_GOLDEN", GOLDEN)).glob("*/*.tar.xz"))
 # The nodes were recorded at another address, so they do not own the tier until they claim it.
@@ -350,13 +350,12 @@ def test_ingest_rules_apply(golden):
 def set_clock_back(golden, monkeypatch):
     """Lets the programs of this test continue at the end of the recording."""
     logd, library = golden.programs / "logd", golden.directory / "clock.so"
-    compiler = next(pathlib.Path("/usr/bin").glob("clang-[0-9]*"), None)
     sanitized = b"__sanitizer_print_stack_trace" in logd.read_bytes()
-    if not compiler or sanitized or "libc.so" not in run("ldd", logd).stdout:
-        pytest.skip("needs clang, and dynamically linked programs without a sanitizer")
+    if missing("g++") or sanitized or "libc.so" not in run("ldd", logd).stdout:
+        pytest.skip("needs g++, and dynamically linked programs without a sanitizer")
     age = int(time.time() - golden.expected["time"])
-    output_of(run(compiler, f"-DAGE_SECONDS={age}", "-shared", "-fPIC", "-o", library, "-xc", "-",
-                  stdin=EARLIER_CLOCK))
+    output_of(run("g++", f"-DAGE_SECONDS={age}", "-shared", "-fPIC", "-nostdlib++", "-o", library,
+                  "-xc", "-", stdin=EARLIER_CLOCK))
     monkeypatch.setenv("LD_PRELOAD", str(library))
 
 
