@@ -1,7 +1,7 @@
 # Registers the Python tests with ctest.
 
-# Debian installs pytest for its own interpreter, which may not be the first in PATH.
-find_program(SYSTEM_PYTHON3 python3 HINTS /usr/bin)
+# `./dev setup` creates this environment. It need not exist until the tests run.
+set(PYTHON3 ${PROJECT_SOURCE_DIR}/build/venv/bin/python)
 
 # lignum_python_test(NAME [FILE file] [SELECT test...] [EACH test...] [ARGS argument...]
 #                    [LABELS label...] [TIMEOUT seconds] [ENVIRONMENT variable=value...])
@@ -12,9 +12,6 @@ find_program(SYSTEM_PYTHON3 python3 HINTS /usr/bin)
 # `alerts_% EACH Rules Quotas` gives alerts_Rules and alerts_Quotas, from alerts_test.py.
 function(lignum_python_test name)
   cmake_parse_arguments(ARG "" "FILE;TIMEOUT" "SELECT;EACH;ARGS;LABELS;ENVIRONMENT" ${ARGN})
-  if(NOT SYSTEM_PYTHON3)
-    return()
-  endif()
   if(NOT ARG_FILE)
     string(REGEX REPLACE "[._]%$" "" ARG_FILE ${name})
     string(APPEND ARG_FILE _test.py)
@@ -43,7 +40,7 @@ function(lignum_python_test name)
   # The environment is part of the command, because `./dev stress` runs the commands itself. Other
   # plugins of pytest that happen to be installed would only slow down its start.
   add_test(NAME ${name} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-    COMMAND env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 ${ARG_ENVIRONMENT} ${SYSTEM_PYTHON3} -B ${command})
+    COMMAND env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 ${ARG_ENVIRONMENT} ${PYTHON3} -B ${command})
   list(APPEND ARG_LABELS e2e)
   # A sanitizer makes each of the many starts of logctl several times slower.
   if(LIGNUM_SANITIZE)

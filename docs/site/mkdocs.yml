@@ -1,5 +1,4 @@
-# The documentation site, which `./dev docs` builds. It must work with MkDocs 1.4 and Material 8.2
-# (Debian 12), and with MkDocs 1.6 and Material 9.6 (Debian 13).
+# The documentation site, which `./dev docs` builds.
 site_name: Lignum
 docs_dir: ..
 site_dir: ../../build/docs

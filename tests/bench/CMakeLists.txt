@@ -30,10 +30,8 @@ if(NOT LIGNUM_SANITIZE)
 endif()
 
 # A short run of the benchmark is also a test.
-if(SYSTEM_PYTHON3)
-  add_test(NAME disk_limit_load WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
-    COMMAND ${SYSTEM_PYTHON3} -Bm tests.bench.disk_limit_bench ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
-      --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s
-      --search-index false)
-  set_tests_properties(disk_limit_load PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)
-endif()
+add_test(NAME disk_limit_load WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
+  COMMAND ${PYTHON3} -Bm tests.bench.disk_limit_bench ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
+    --disk-mib 320 --groups 2 --total-mb 360 --protected-mb 36 --rate-mb 12 --min-age 3s
+    --search-index false)
+set_tests_properties(disk_limit_load PROPERTIES LABELS e2e TIMEOUT 400 SKIP_RETURN_CODE 77)

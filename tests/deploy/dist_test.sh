@@ -172,7 +172,7 @@ test_no_library_was_opened() {
 }
 
 test_programs_read_the_golden_files_of_every_architecture() {
-  quietly /usr/bin/python3 -Bm pytest "--programs=$PROGRAMS" tests/compatibility/golden_test.py
+  quietly build/venv/bin/python -Bm pytest "--programs=$PROGRAMS" tests/compatibility/golden_test.py
 }
 
 # ---------------------------------------------------------------- the .deb and the .rpm

@@ -20,7 +20,7 @@ readonly INIT='mkdir -p /var/lib/cni && mount -t tmpfs none /var/lib/cni &&
 run_test() { # file
   local command=("$1")
   [[ $1 != *.py ]] ||
-    command=(env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 /usr/bin/python3 -Bm pytest -vs "$1")
+    command=(env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 build/venv/bin/python -Bm pytest -vs "$1")
   if [[ $1 =~ /(image|compose)_test ]] && { type podman ip && "${NAMESPACES[@]}" true; } &>/dev/null; then
     command=("${NAMESPACES[@]}" bash -c "$INIT" - "${command[@]}")
   fi

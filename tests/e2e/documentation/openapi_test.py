@@ -1,13 +1,12 @@
-"""Checks server/http/openapi.yaml and the examples of docs/http.md against a running node.
-
-Needs the Debian packages python3-jsonschema and python3-yaml, and is skipped without them.
-"""
+"""Checks server/http/openapi.yaml and the examples of docs/http.md against a running node."""
 
 import json
 import re
 import urllib.parse
 
+import jsonschema
 import pytest
+import yaml
 
 from tests.compatibility.public_interface import UNSTABLE, errors, http_routes, source
 from tests.e2e.security.scripted_provider import ScriptedProvider
@@ -16,9 +15,6 @@ from tests.harness import JSON, bearer, code_blocks, json_lines, output_of, wait
 from tests.harness.push import loki_json, otlp_json
 from tests.harness.receiver import LOCAL
 from tests.harness.sso import REDIRECT_URI
-
-
-yaml, jsonschema = pytest.importorskip("yaml"), pytest.importorskip("jsonschema")
 
 TEXT = source("server/http/openapi.yaml")
 DOCUMENT = yaml.safe_load(TEXT)
