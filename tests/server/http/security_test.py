@@ -29,9 +29,8 @@ def user(node):
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion.TLSv1_1 is deprecated")
 def test_python(node, user):
     url = f"https://localhost:{node.http_port}/v1/streams"
-    # The default since Python 3.13: the certificate must identify its issuer's key.
+    # Python verifies strictly: the certificate must identify its issuer's key.
     context = node.tls()
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
     assert call(url, tls=context).status == 401
     assert call(url, tls=context, key=user.key).status == 200
     with pytest.raises(ssl.SSLError, match="CERTIFICATE_VERIFY_FAILED"):
