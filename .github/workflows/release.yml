@@ -40,6 +40,7 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           grep -F "project(lignum VERSION $version " CMakeLists.txt
           ls "tests/compatibility/golden/$version/interface.txt"
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: ./dev setup --dev
       - run: ./dev test-dist
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

@@ -17,6 +17,8 @@ concurrency:
 
 env:
   CCACHE_MAXSIZE: 1G
+  # Each run installs g++ anew, so its modification time would never match the cache.
+  CCACHE_COMPILERCHECK: content
 
 jobs:
   # The two commands of the README, on each supported system.
@@ -49,7 +51,9 @@ jobs:
           path: /ccache
           key: test-${{ matrix.system }}-${{ runner.arch }}-${{ github.sha }}
           restore-keys: test-${{ matrix.system }}-${{ runner.arch }}-
-      - run: ./dev setup --dev
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      # Ubuntu 24.04 has no clang-22.
+      - run: ./dev setup ${{ startsWith(matrix.system, 'debian') && '--dev' || '' }}
       - run: ./dev demo --fast
       - run: ./dev test --all
       - run: ./dev test-upgrade
@@ -83,6 +87,7 @@ jobs:
           path: /ccache
           key: nightly-${{ matrix.name }}-${{ github.sha }}
           restore-keys: nightly-${{ matrix.name }}-
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: ./dev setup --dev
       - run: ${{ matrix.command }}
       # The seeds and inputs that reproduce a failure. Commit the seeds, so that they block a release.
@@ -115,6 +120,7 @@ jobs:
           path: /ccache
           key: dist-${{ matrix.arch }}-${{ github.sha }}
           restore-keys: dist-${{ matrix.arch }}-
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: ./dev setup --dev
       - run: ./dev test-dist
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
@@ -138,7 +144,7 @@ jobs:
         run: |
           mkdir -p build/dist-amd64/root/usr
           tar -xf build/dist-packages/*.tar.gz --strip-components=1 -C build/dist-amd64/root/usr
-      - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static python3-pytest
+      - run: sudo apt-get update && sudo apt-get install --yes podman runc aardvark-dns busybox-static
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         id: tools
         with:
@@ -146,6 +152,7 @@ jobs:
           create-args: >-
             --channel conda-forge
             actionlint docker-compose etcd kubernetes-client kubernetes-helm kubernetes-server
+      - run: ./dev setup --tools=python
       - name: Test
         env:
           TOOLS: ${{ steps.tools.outputs.environment-path }}/bin
