@@ -96,7 +96,7 @@ def append(cluster, stream, numbers, *flags):
                 "event_time":
                 f"2026-01-01T00:{n // 60 % 60:02}:{n % 60:02}.{n % 7 * 111111111:09}Z",
                 "msg": f"GET /Größe/{n} took {n % 97} ms {'timeout' if n % 41 == 0 else 'ok'}"
-                       + " 日志 padding" * 28,
+                + " 日志 padding" * 28,
                 "fields": {"host": f"web{n % 3}", "code": str(200 + n % 4 * 100)}} for n in numbers)
     cluster.logctl("append", stream, "--records", "--batch-size", "16KiB", *flags,
                    stdin="".join(json.dumps(record) + "\n" for record in records))
