@@ -17,6 +17,10 @@ mkdir -m 1777 tmp var/tmp
 ln -s usr/{bin,sbin,lib,lib64} .
 mount -t overlay -o "lowerdir=/usr,upperdir=$PWD/../upper,workdir=$PWD/../work" overlay usr
 mount --bind -o ro "$PROGRAMS" programs
+# The compiler's C++ library may be outside /usr, and Debian's is too old for the programs.
+if library=$(ldd "$PROGRAMS/logd" | grep -o '/[^>]*/libstdc++\.so\.6'); then
+  cp --remove-destination "$library" "usr/lib/$(uname -m)-linux-gnu"
+fi
 mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
