@@ -197,7 +197,8 @@ def first_alert(receiver, name):
 
 class TestNotifications:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "2", *LOCAL,
                                         "--http-public-url", "https://logs.example.com")
 
@@ -412,7 +413,8 @@ class TestQuotas:
 
 class TestInternalAddresses:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "2")
 
     def test_disguised_urls_get_no_connection(self, node, cluster):

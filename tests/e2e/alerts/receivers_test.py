@@ -78,7 +78,8 @@ class TestLikeAlertmanager:
 
 class TestRestrictions:
     @pytest.fixture(scope="class")
-    def node(self, node):
+    @classmethod
+    def node(cls, node):
         node.logctl("streams", "create", "app")
         node.add_admin()
         return node

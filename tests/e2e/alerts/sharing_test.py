@@ -106,7 +106,8 @@ class TestWithoutUsers:
 
 class TestTeam:
     @pytest.fixture(scope="class")
-    def node(self, node):
+    @classmethod
+    def node(cls, node):
         node.add_admin()
         return node
 

@@ -96,7 +96,8 @@ def ada_reads(node, key):
 
 class TestBackups:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # The tests count the records of a backup.
         node = class_cluster.start_node("--groups", "2", "--audit-mode", "off")
         node.logctl("append", "app", "--create", stdin=SECRET + "\n")

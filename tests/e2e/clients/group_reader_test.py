@@ -303,7 +303,8 @@ class TestManyStreams:
 
 class TestPermissions:
     @pytest.fixture(scope="class", autouse=True)
-    def users(self, node):
+    @classmethod
+    def users(cls, node):
         node.add_admin()
         return [node.add_user("both", "--read", "app", "--group", "g*"),
                 node.add_user("reader", "--read", "app"), node.add_user("grouper", "--group", "g*")]

@@ -64,7 +64,8 @@ def follow(node, stream, *words):
 
 class TestInputs:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = class_cluster.start_node(*FLAGS)
         rule(node, "10-mask", "in-*", MASK)
         rule(node, "20-drop", "in-*", "probe")
@@ -308,7 +309,8 @@ class TestServiceNames:
 
 class TestUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = class_cluster.start_node(*FLAGS, "--syslog-user", "relay")
         node.add_admin()
         return node
@@ -489,7 +491,8 @@ def masked_key_status(node, stream, after_sending=lambda: None):
 
 class TestCluster:
     @pytest.fixture(scope="class")
-    def nodes(self, class_cluster):
+    @classmethod
+    def nodes(cls, class_cluster):
         first = class_cluster.start_node(*FLAGS)
         for _ in range(2):
             class_cluster.start_node("--access-max-staleness", "3s")

@@ -71,7 +71,8 @@ def node(class_cluster):
 
 class TestTransports:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start(class_cluster, "--syslog-allow", "127.0.0.1,127.0.0.2", admin=False)
 
     def test_every_transport_stores_fields_level_and_time(self, node, dial):
@@ -172,7 +173,8 @@ class TestTransports:
 
 class TestPermissions:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start(class_cluster, "--syslog-user", "net", "--limits-memory", "64MiB")
 
     def test_1_missing_user_blocks_tcp_and_loses_nothing(self, node, dial):
@@ -240,7 +242,8 @@ class TestDatagrams:
 
 class TestSenders:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start(class_cluster, "--limits-connections-per-user", "40")
 
     def test_idle_connections_of_one_sender_make_room_for_another(self, node, dial):
@@ -296,7 +299,8 @@ class TestSenders:
 
 class TestOutages:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start(class_cluster, admin=False)
 
     def test_1_shutdown_stores_what_has_arrived(self, node, dial):

@@ -32,7 +32,8 @@ def assert_refused(node, text, *words):
 
 class TestPipelines:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = class_cluster.start_node("--groups", "2")
         for stream, shards in ("app", 4), ("one", 1):
             node.logctl("streams", "create", stream, "--shards", shards)
@@ -203,7 +204,8 @@ class TestPushdown:
     """The nodes' partial results give the rows that logctl computes from the records with -r."""
 
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "2")
 
     def test_several_streams_in_local_time(self, node, monkeypatch):

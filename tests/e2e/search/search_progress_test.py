@@ -68,7 +68,8 @@ def interrupt(node, run):
 
 class TestSearchProgress:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # With an index, a node would search the whole stream in one step.
         node = class_cluster.start_node("--groups", "2", "--search-index=false",
                                         "--compress-segments=false")

@@ -31,11 +31,13 @@ def handshake(context, port, name):
 
 class TestSingleNode:
     @pytest.fixture(scope="class")
-    def external(self):
+    @classmethod
+    def external(cls):
         return free_port()
 
     @pytest.fixture(scope="class")
-    def node(self, class_cluster, external):
+    @classmethod
+    def node(cls, class_cluster, external):
         return class_cluster.start_node(
             "--groups", "2", *public_certificate(class_cluster.directory),
             f"--kafka-external-listen=127.0.0.1:{external}",

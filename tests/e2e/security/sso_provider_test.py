@@ -211,7 +211,8 @@ class TestLogins:
 
 class TestFirstFeatureLevel:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster, programs):
+    @classmethod
+    def node(cls, class_cluster, programs):
         """A cluster that is restored from a backup of version 1.0 has its level."""
         golden = ROOT / "tests/compatibility/golden/1.0.0/amd64.tar.xz"
         directory = class_cluster.directory / "node1"

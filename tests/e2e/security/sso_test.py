@@ -104,7 +104,8 @@ class Kubernetes:
 
 class TestPrograms:
     @pytest.fixture(scope="class", autouse=True)
-    def k8s(self, node):
+    @classmethod
+    def k8s(cls, node):
         return Kubernetes(node)
 
     def test_each_algorithm_is_accepted(self, node, k8s):
@@ -363,7 +364,8 @@ class Corp:
 @pytest.mark.needs(*PROVIDER)
 class TestPeople:
     @pytest.fixture(scope="class")
-    def corp(self, class_cluster):
+    @classmethod
+    def corp(cls, class_cluster):
         return Corp(class_cluster)
 
     @pytest.fixture

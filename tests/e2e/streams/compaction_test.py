@@ -247,7 +247,8 @@ class TestSettings:
 
 class TestStorage:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "1")
 
     def test_the_table_survives_crashes_and_restores(self, cluster, node, table, backups):
@@ -302,7 +303,8 @@ def is_on_disk(node, text):
 
 class TestSpace:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "1", "--purge-interval", "1s",
                                         "--compress-segments=false")
 
@@ -322,7 +324,8 @@ class TestSpace:
 
 class TestColumnFiles:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # With a limit, segments are compressed even if no CPU is idle.
         return class_cluster.start_node("--groups", "1", "--limits-disk", "10GiB")
 

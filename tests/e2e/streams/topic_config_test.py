@@ -173,7 +173,8 @@ class TestSettings:
 
 class TestCompacted:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "2", "--streams-retention", "1ms",
                                         "--streams-retention-bytes", "1B")
 

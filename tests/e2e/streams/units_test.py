@@ -69,7 +69,8 @@ def test_a_stream_keeps_exactly_its_limit(cluster):
 
 class TestTime:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "2", "--streams-retention", "3s")
 
     def test_each_unit_means_the_same_in_every_interface(self, node, kafka):

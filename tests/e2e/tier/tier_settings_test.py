@@ -117,7 +117,8 @@ class TestSettings:
 
 class TestNodeDefault:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start(class_cluster, "--streams-local-retention", "1h")
 
     def test_default_applies_to_new_streams_that_are_not_compacted(self, node, kafka):

@@ -26,19 +26,22 @@ def append(node, stream):
 
 class TestAlerts:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--groups", "1", *LOCAL,
                                 "--http-public-url", "http://logs.example.com")
 
     @pytest.fixture(scope="class", autouse=True)
-    def webhook(self, node):
+    @classmethod
+    def webhook(cls, node):
         webhook = Receiver(node.cluster)
         for name in "oncall", "other":
             node.logctl("receivers", "add", name, "--webhook", webhook.url + "/")
         return webhook
 
     @pytest.fixture(scope="class", autouse=True)
-    def reader(self, node):
+    @classmethod
+    def reader(cls, node):
         return node.add_user("reader", "--read", "shop").key
 
     def test_search_becomes_an_alert_in_two_clicks(self, node, page, reader):
@@ -218,7 +221,8 @@ class TestAlerts:
 
 class TestAudit:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster)
 
     def test_auditor_sees_who_changed_what(self, node, page):
@@ -250,7 +254,8 @@ class TestAudit:
 
 class TestEviction:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--groups", "1", "--limits-disk", "10GiB")
 
     def test_policy_is_set_and_changed(self, page):
@@ -280,11 +285,13 @@ def log_in(page, person, view):
 @pytest.mark.needs(*PROVIDER)
 class TestSingleSignOn:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--groups", "1", *LOCAL)
 
     @pytest.fixture(scope="class", autouse=True)
-    def provider(self, node, browser):
+    @classmethod
+    def provider(cls, node, browser):
         issuer = start_provider(node.cluster, browser.address + "/")
         node.logctl("sso", "add", "corp", "--issuer", issuer, "--client-id", "lignum")
         for stream in "shop-web", "billing-db":

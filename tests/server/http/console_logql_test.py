@@ -38,7 +38,8 @@ def push(node, app, times):
 
 class TestLogql:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = start_with_admin(class_cluster, "--groups", "1")
         for stream, text in (("web", "path=/cart status=502\npath=/pay status=200\n"),
                              ("jobs", "path=/mail status=503\n")):

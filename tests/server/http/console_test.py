@@ -25,7 +25,8 @@ def append(node, stream, lines):
 
 class TestConsole:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         backups = class_cluster.directory / "backups"
         backups.mkdir()
         node = start_with_admin(class_cluster, "--groups", "2", "--streams-shards", "1",
@@ -35,7 +36,8 @@ class TestConsole:
         return node
 
     @pytest.fixture(scope="class", autouse=True)
-    def reader(self, node):
+    @classmethod
+    def reader(cls, node):
         return node.add_user("reader", "--read", "shop*").key
 
     def test_login_keeps_the_view_and_ends_with_the_key(self, node, page):
@@ -342,7 +344,8 @@ class TestConsole:
 
 class TestGrowingCluster:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--groups", "1")
 
     def test_first_user_drains_a_node_and_sees_it_fail(self, node, page):

@@ -65,17 +65,20 @@ def assert_serves_others(node):
 
 class TestWithUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = start_with_admin(class_cluster, "--limits-memory", "256MiB")
         node.logctl("append", "app", "--create", stdin="first\n")
         return node
 
     @pytest.fixture(scope="class")
-    def eve(self, node):
+    @classmethod
+    def eve(cls, node):
         return node.add_user("eve", "--read", "app", "--write", "app").key
 
     @pytest.fixture(scope="class")
-    def nobody(self, node):
+    @classmethod
+    def nobody(cls, node):
         return node.add_user("prometheus").key
 
     def test_anonymous_clients_get_no_worker_and_are_disconnected(self, node, connect, eve):
@@ -194,7 +197,8 @@ def flood_with_handshakes(node, connect, cleanup, count):
 
 class TestNewConnections:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # The node's backlog then holds 1,024 connections.
         return start_with_admin(class_cluster, "--limits-connections-per-user", "100")
 
@@ -208,7 +212,8 @@ class TestNewConnections:
 
 class TestLittleMemory:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--limits-memory", "192MiB")
 
     def test_chunked_bodies_beyond_the_share_wait_and_all_succeed(self, node, connect):
@@ -223,7 +228,8 @@ class TestLittleMemory:
 
 class TestFewConnections:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--limits-connections-per-user", "20")
 
     def test_connections_of_a_user_stop_at_its_share(self, node, connect):
@@ -237,7 +243,8 @@ class TestFewConnections:
 
 class TestListings:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--streams-shards", "1")
 
     def test_long_listings_wait_for_search_slots(self, node, admin, connect):
@@ -256,7 +263,8 @@ class TestListings:
 
 class TestWithoutUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node()
 
     def test_burst_of_agents_from_one_address_waits_for_workers(self, node, connect):

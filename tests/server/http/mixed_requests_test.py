@@ -73,7 +73,8 @@ def node(class_cluster):
 
 class TestHttp:
     @pytest.fixture(scope="class")
-    def key(self, node):
+    @classmethod
+    def key(cls, node):
         return node.add_user("agent", "--write", "mine-*", "--read", "*").key
 
     def test_push_stores_the_allowed_streams_and_names_the_others(self, node, key):

@@ -41,7 +41,8 @@ def assert_serves_others(node):
 
 class TestNativePort:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = start_with_admin(class_cluster, "--limits-memory", "192MiB",
                                 "--limits-connections-per-user", "20")
         node.logctl("append", "app", "--create", stdin="first\n")
@@ -84,7 +85,8 @@ class TestFloods:
     """Floods the node with small but expensive requests."""
 
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--limits-memory", "192MiB")
 
     def test_pipelined_descriptions_and_lists_stay_within_the_memory(self, node):
@@ -103,7 +105,8 @@ class TestFloods:
 
 class TestFailingChanges:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster)
 
     def test_changes_that_certainly_failed_are_logged_once_a_minute(self, node):

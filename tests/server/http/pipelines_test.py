@@ -42,7 +42,8 @@ def assert_refused(node, text, query, **parameters):
 
 class TestPipelines:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         node = start_with_admin(class_cluster)
         append(node, "app", RECORDS)
         return node
@@ -145,7 +146,8 @@ class TestPipelines:
 
 class TestSlowSearch:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # With an index, a node would search the whole stream in one step.
         return start_with_admin(class_cluster, "--search-index=false", "--compress-segments=false")
 
@@ -167,7 +169,8 @@ class TestSlowSearch:
 
 class TestLittleMemory:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--limits-memory", "160MiB")
 
     def test_top_above_memory_limit_finds_most_frequent_value_and_warns(self, node):

@@ -21,7 +21,8 @@ def hsts_of(node, path, host):
 
 class TestWithUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster)
 
     def test_every_kind_of_reply_has_the_security_headers(self, node, admin):
@@ -80,7 +81,8 @@ class TestWithUsers:
 
 class TestWithoutUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--tls-names", "logs.example.com,*.logs.test")
 
     def test_only_known_host_names_are_served(self, node):
@@ -99,7 +101,8 @@ class TestWithoutUsers:
 
 class TestWithPublicUrl:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--http-public-url", "https://Tools.example.com/logs")
 
     def test_its_host_name_is_served(self, node):
@@ -127,7 +130,8 @@ class TestWithPublicUrl:
 
 class TestInsecure:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return start_with_admin(class_cluster, "--insecure")
 
     def test_browsers_may_keep_using_plain_http(self, node):
@@ -142,7 +146,8 @@ class TestInsecureOnAllAddresses:
     """As in a container, where only the published port is on loopback."""
 
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return class_cluster.start_node("--insecure", "--tls-names", "logd.logging.svc", "--http",
                                         f"0.0.0.0:{free_port()}")
 

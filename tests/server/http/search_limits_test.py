@@ -109,12 +109,14 @@ def refusal(node, user, *words):
 
 class TestWithUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         # Enough for the compiled patterns of all searches, on any number of cores.
         return with_streams(start_with_admin(class_cluster, "--limits-memory", "64GiB"))
 
     @pytest.fixture(scope="class")
-    def ben(self, node):
+    @classmethod
+    def ben(cls, node):
         return node.add_user("ben", "--read", "*").key
 
     def test_search_stops_when_its_http_client_leaves(self, node, begin, ben):
@@ -300,7 +302,8 @@ class TestWithUsers:
 
 class TestWithoutUsers:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return with_streams(class_cluster.start_node())
 
     def test_search_is_charged_to_the_address_of_the_http_client(self, node, begin):
@@ -313,7 +316,8 @@ class TestWithoutUsers:
 
 class TestAlertStages:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return with_streams(class_cluster.start_node("--limits-memory", "192MiB"))
 
     def test_labels_of_one_line_are_charged_to_the_rule(self, node):
@@ -329,7 +333,8 @@ class TestAlertStages:
 
 class TestPushedStages:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return with_streams(class_cluster.start_node())
 
     def test_selector_stops_matching_names_when_its_client_leaves(self, node):
@@ -351,7 +356,8 @@ class TestPushedStages:
 
 class TestForwarding:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return with_streams(class_cluster.start_node())
 
     def test_cancel_request_stops_a_forwarded_search(self, node, cleanup):
@@ -376,7 +382,8 @@ class TestForwarding:
 
 class TestShortQueryTime:
     @pytest.fixture(scope="class")
-    def node(self, class_cluster):
+    @classmethod
+    def node(cls, class_cluster):
         return with_streams(class_cluster.start_node("--limits-query-timeout", "300ms"))
 
     def test_non_streaming_query_times_out_and_names_the_limit(self, node):
