@@ -4,7 +4,7 @@ By default this starts a cluster with local_kubernetes.sh, and makes an image of
 of the directory in LIGNUM_PROGRAMS. To use a cluster of your own, with at least three hosts, name
 it and the image:
 
-    LIGNUM_KUBE_CONTEXT=kind-test LIGNUM_IMAGE=lignum:1.1.0-dev tests/deploy/run.sh kubernetes
+    LIGNUM_KUBE_CONTEXT=kind-test LIGNUM_IMAGE=lignum:VERSION tests/deploy/run.sh kubernetes
 
 Each test creates and deletes a namespace. The current context of kubectl is never used.
 """

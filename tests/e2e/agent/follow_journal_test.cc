@@ -1,6 +1,7 @@
 // Tests `logctl follow --journal`. Across journal rotations and agent failures, every entry must be
 // appended exactly once, with all its content.
 
+#include <dlfcn.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,6 +12,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <filesystem>
 #include <iterator>
 #include <set>
@@ -337,15 +339,19 @@ TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
   if (::geteuid() != 0) GTEST_SKIP() << "only root can drop privileges";
   write("system.journal", message("one"));
   fs::permissions(here_.path(), fs::perms::all);
-  // The build directory may be inaccessible to other users.
+  // The build directory may be inaccessible to other users, and the compiler's libstdc++ in it.
   const fs::path program = here_.path() / "logctl";
   fs::copy_file(program_directory() / "logctl", program);
+  Dl_info library{};
+  ASSERT_NE(::dladdr(reinterpret_cast<void*>(&std::terminate), &library), 0);
+  fs::copy_file(library.dli_fname, here_.path() / "libstdc++.so.6");
   std::vector<std::string> command = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534",
                                       "--clear-groups", program};
   const auto arguments = agent({});
   command.insert(command.end(), arguments.begin(), arguments.end());
-  const auto forbidden =
-      run({.command = std::move(command), .environment = {"LOGCTL_CONFIG=/nonexistent"}});
+  const auto forbidden = run(
+      {.command = std::move(command),
+       .environment = {"LOGCTL_CONFIG=/nonexistent", "LD_LIBRARY_PATH=" + here_.path().string()}});
   EXPECT_EQ(forbidden.exit_code, 4);
   EXPECT_THAT(forbidden.err,
               AllOf(HasSubstr("no permission to read"), HasSubstr("systemd-journal")));
