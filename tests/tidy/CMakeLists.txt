@@ -37,10 +37,7 @@ if(LIGNUM_CLANG_HEADERS)
 endif()
 
 # The mutant patches must still match the sources.
-find_program(PYTHON3 python3)
-if(PYTHON3)
-  add_test(NAME Tidy.MutantPatchesApply
-    COMMAND ${PYTHON3} ${PROJECT_SOURCE_DIR}/jepsen/mutants/apply.py --check)
-  lignum_python_test(Tidy.WebUiImports FILE ui_imports_test.py)
-  set_tests_properties(Tidy.MutantPatchesApply Tidy.WebUiImports PROPERTIES LABELS tidy)
-endif()
+add_test(NAME Tidy.MutantPatchesApply
+  COMMAND ${PYTHON3} ${PROJECT_SOURCE_DIR}/jepsen/mutants/apply.py --check)
+lignum_python_test(Tidy.WebUiImports FILE ui_imports_test.py)
+set_tests_properties(Tidy.MutantPatchesApply Tidy.WebUiImports PROPERTIES LABELS tidy)
