@@ -132,7 +132,7 @@ func franzCompact() {
 	request.Topics = []kmsg.CreateTopicsRequestTopic{{
 		Topic: options["topic"], NumPartitions: 1, ReplicationFactor: 1,
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{
-			{Name: "cleanup.policy", Value: kmsg.StringPtr("compact")}}}}
+			{Name: "cleanup.policy", Value: new("compact")}}}}
 	reply := must(request.RequestWith(context.Background(), franzClient())).Topics[0]
 	if err := kerr.ErrorForCode(reply.ErrorCode); err != nil {
 		fmt.Println("error", err, "ErrorMessage:", *reply.ErrorMessage)
