@@ -1,8 +1,8 @@
 """An identity provider, its signing keys, and a person who logs in to it.
 
-The provider needs Node.js and npm's oidc-provider:
+The provider needs Node.js 26 and npm's oidc-provider:
 
-    npm install --prefix build/oidc --ignore-scripts oidc-provider@9.16.1  # 8.8.1 with Node.js 18
+    npm install --prefix build/oidc --ignore-scripts oidc-provider@9.17.0
 """
 
 import base64
