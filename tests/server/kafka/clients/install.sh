@@ -21,6 +21,6 @@ javac -cp "$to/java-2.8.2/*" -d "$to/classes" "$here/java/Driver.java"
 "$to/venv/bin/pip" install -q -r "$here/python/requirements.txt"
 
 cp "$here/node/package.json" "$to/node"
-npm install --silent --prefix "$to/node"
+npm install --silent --engine-strict --prefix "$to/node"
 
 go build -C "$here/go" -o "$to/go-driver" .
