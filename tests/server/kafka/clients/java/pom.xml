@@ -5,15 +5,16 @@
   <artifactId>kafka-clients</artifactId>
   <version>1</version>
   <dependencies>
+    <!-- Listed first, so that Maven prefers its slf4j-api to the older one of Kafka. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>2.0.20</version>
+    </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
       <version>${kafka}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
     </dependency>
   </dependencies>
   <profiles>
