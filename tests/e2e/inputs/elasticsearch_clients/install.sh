@@ -7,4 +7,4 @@ target=$here/../../../../build/elasticsearch
 
 npm install --silent --prefix "$target" --ignore-scripts --no-audit @elastic/elasticsearch@9.6.1 \
   winston@3.19.0 winston-elasticsearch@0.19.0 pino@10.4.0 pino-elasticsearch@9.0.0
-mvn -q -f "$here/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$target/java"
+mvn -q -f "$here/pom.xml" enforcer:enforce dependency:copy-dependencies "-DoutputDirectory=$target/java"

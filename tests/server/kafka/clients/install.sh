@@ -9,7 +9,7 @@ mkdir -p "$to/node"
 install_java() {
   version=$1
   shift
-  mvn -q -f "$here/java/pom.xml" "-Dkafka=$version" "$@" dependency:copy-dependencies \
+  mvn -q -f "$here/java/pom.xml" "-Dkafka=$version" "$@" enforcer:enforce dependency:copy-dependencies \
     "-DoutputDirectory=$to/java-$version" "-DmarkersDirectory=$to/markers"
 }
 
