@@ -8,10 +8,32 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.security.auth.AuthenticateCallbackHandler;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 final Map<String, String> options = new HashMap<>();
+
+// The default handler of Kafka 2.8 calls Subject.getSubject(), which throws on Java 25.
+// This one reads the same user name and password from sasl.jaas.config.
+public static class PlainLogin implements AuthenticateCallbackHandler {
+  Map<String, ?> login;
+
+  public void configure(Map<String, ?> settings, String mechanism, List<AppConfigurationEntry> jaas) {
+    login = jaas.getFirst().getOptions();
+  }
+
+  public void handle(Callback[] callbacks) {
+    for (var callback : callbacks) {
+      if (callback instanceof NameCallback name) name.setName((String) login.get("username"));
+      if (callback instanceof PasswordCallback password) {
+        password.setPassword(((String) login.get("password")).toCharArray());
+      }
+    }
+  }
+
+  public void close() {}
+}
 
 // Pairs: an option of the driver, and the client's name for it.
 Properties settings(String... pairs) {
@@ -32,6 +54,9 @@ Properties settings(String... pairs) {
     settings.put("sasl.jaas.config", String.format(
         "org.apache.kafka.common.security.plain.PlainLoginModule required "
             + "username=\"%s\" password=\"%s\";", options.get("user"), options.get("key")));
+    if (options.get("client").startsWith("java-2.")) {
+      settings.put("sasl.client.callback.handler.class", PlainLogin.class);
+    }
   }
   return settings;
 }
@@ -117,6 +142,7 @@ void compact() throws Exception {
 }
 
 void main(String[] arguments) {
+  options.put("client", arguments[0]);
   for (int i = 2; i < arguments.length; i++) {
     String[] pair = arguments[i].split("=", 2);
     options.put(pair[0], pair[1]);
