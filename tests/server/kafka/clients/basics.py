@@ -115,6 +115,6 @@ def five_nodes(rig):
         return next((each for each in nodes if 1 < each["group_count"] <= 3), None)
 
     node = wait_until(node_with_few_groups, "moved replicas", 120)
-    print(f"the first node for clients has {node['groups']} of 5 groups")
+    print(f"the first node for clients has {node['group_count']} of 5 groups")
     rig.bootstrap = node["address"]
     check_clients(rig)
