@@ -586,7 +586,7 @@ class TestSyslogNg:
 
 
 class TestPythonClient:
-    @pytest.fixture(scope="class")
+    @pytest.fixture
     def elasticsearch(self):
         pytest.importorskip("elasticsearch.helpers")
         return pytest.importorskip("elasticsearch")
