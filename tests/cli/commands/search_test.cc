@@ -75,7 +75,7 @@ TEST_F(SearchTest, TextIsFoundInTheMessageAndInFields) {
   add("request failed", {{.name = "exception.type", .value = "KeyError"},
                          {.name = "request_id", .value = "7f3a91c2"}});
   add("request done", {{.name = "request_id", .value = "0b1c22d9"}});
-  for (const std::string& query : {"KeyError", "7f3a91c2", "exception.type:KeyError"}) {
+  for (const char* query : {"KeyError", "7f3a91c2", "exception.type:KeyError"}) {
     EXPECT_EQ(print({"read", "app", "--query", query}), "request failed\n") << query;
   }
   EXPECT_EQ(print({"read", "app", "-g", "Key"}), "request failed\n");

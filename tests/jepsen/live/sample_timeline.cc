@@ -73,7 +73,7 @@ class Sample {
       lead_until(lead, at);
       const double election = between(1.1, all ? 6 : 2.8);
       longest = std::max(longest, election);
-      lead.node = (lead.node + random_() % 2) % kNodes + 1;
+      lead.node = (lead.node + (random_() % 2 == 0 ? 0U : 1U)) % kNodes + 1;
       lead.from = at + election;
     }
     if (longest > 0) run_.pauses.push_back({.from = at, .to = at + longest});
