@@ -356,7 +356,8 @@ std::string_view CorruptionInjector::corrupt_other_file(SimNode& node, Random& r
   const std::string& path = paths[random.below(paths.size())];
   const std::size_t bytes = node.disk().contents(path).size();
   if (bytes == 0) return {};
-  node.disk().flip(path, random.below(bytes), static_cast<std::uint8_t>(1U << random.below(8)));
+  const std::uint64_t at = random.below(bytes);
+  node.disk().flip(path, at, static_cast<std::uint8_t>(1U << random.below(8)));
   if (path.starts_with(storage::kSnapshotFilesDirectoryName)) node.note_snapshot_files_corrupted();
   return path.ends_with(storage::kManifestName) ? "bit flip in manifest"
                                                 : "bit flip in snapshot file";
