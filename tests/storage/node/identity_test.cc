@@ -132,7 +132,8 @@ TEST(Identity, CrashDuringRepairLosesNothing) {
     const auto corrupt = disk.clone();
     corrupt->crash_at(at);
     const auto root = corrupt->root();
-    EXPECT_EQ(load_identity(*root).has_value(), !corrupt->crashed());
+    const bool loaded = load_identity(*root).has_value();
+    EXPECT_EQ(loaded, !corrupt->crashed());
     for_each_crash_image(*corrupt, [&](std::unique_ptr<SimDisk> after) {
       ASSERT_EQ(load_identity(*after->root()).value(), sample_identity());
     });

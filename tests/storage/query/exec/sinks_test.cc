@@ -342,7 +342,8 @@ TEST(Buckets, RoundToThreeDigitsLikeLogarithms) {
     const double scale = std::pow(10.0, std::abs(shift));
     const double expected =
         shift >= 0 ? std::round(number * scale) / scale : std::round(number / scale) * scale;
-    ASSERT_EQ(bucket_value(bucket_of(number)), expected) << number;
+    // A power of ten that the compiler has computed may differ from pow() in its last bit.
+    ASSERT_DOUBLE_EQ(bucket_value(bucket_of(number)), expected) << number;
   }
   EXPECT_EQ(bucket_value(bucket_of(1e-310)), 0);
   EXPECT_LE(bucket_of(std::numeric_limits<double>::max()), kBucketMax);
