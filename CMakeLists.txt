@@ -73,7 +73,9 @@ target_compile_options(lignum_flags INTERFACE
 # Options are given by designated initializers, which leave the other fields at their defaults.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(lignum_flags INTERFACE
-    -Wshadow -Wthread-safety -Wno-missing-designated-field-initializers)
+    -Wshadow -Wthread-safety -Wno-missing-designated-field-initializers
+    # Google Benchmark's macros use __COUNTER__.
+    -Wno-c2y-extensions)
 else()
   # GCC's -Wshadow also objects to a parameter of a constructor or a lambda that is named like the
   # value it receives.

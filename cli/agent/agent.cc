@@ -378,6 +378,7 @@ void Agent::look() {
 }
 
 bool Agent::read(Clock::time_point now) {
+  // NOLINTNEXTLINE(bugprone-unchecked-optional-access): send() keeps the journal.
   const bool in_journal = journal_ && send() && rules_.status() && journal_->read(records_);
   return read_files(now) || in_journal;
 }

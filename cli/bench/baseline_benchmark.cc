@@ -152,10 +152,11 @@ Result<RunResult> BaselineLoad::run(const ServerCpu& cpu, const std::atomic<bool
 
 Result<void> BaselineLoad::start_due(BenchClock::time_point now) {
   if (!schedule_) return {};
+  auto& schedule = *schedule_;
   while (outstanding_ < workload_.in_flight) {
-    const std::uint64_t record = schedule_->next();
-    const auto due = schedule_->due(record);
-    if (!schedule_->take(now)) break;
+    const std::uint64_t record = schedule.next();
+    const auto due = schedule.due(record);
+    if (!schedule.take(now)) break;
     TRY(start(record % shards_.size(), due));
   }
   return {};

@@ -131,10 +131,11 @@ bool CursorStore::is_due_when_idle() const { return options_.cursor_file || is_d
 Result<void> CursorStore::save(const std::string& cursor) {
   saved_at_ = Clock::now();
   if (!group_) return save_file(cursor);
+  auto& group = *group_;
   TRY(collect_commit());
-  if (cursor.empty() || !group_->needs_commit(cursor)) return {};
+  if (cursor.empty() || !group.needs_commit(cursor)) return {};
   sync_output_();
-  commit_ = std::async(std::launch::async, [&group = *group_, cursor] {
+  commit_ = std::async(std::launch::async, [&group, cursor] {
     set_thread_name("cursor-commit");
     return group.commit(cursor);
   });
@@ -143,10 +144,11 @@ Result<void> CursorStore::save(const std::string& cursor) {
 
 Result<void> CursorStore::finish(const std::string& cursor) {
   if (!group_) return save_file(cursor);
+  auto& group = *group_;
   TRY(collect_commit());
   if (cursor.empty()) return {};
   sync_output_();
-  const auto committed = group_->commit(cursor);
+  const auto committed = group.commit(cursor);
   if (committed) return {};
   const Error error = commit_error(committed.error());
   if (!is_temporary_commit_error(error)) return std::unexpected(error);

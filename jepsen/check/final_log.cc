@@ -186,7 +186,7 @@ class Claims {
   void list_unclaimed() {
     for (std::uint32_t at = 0; at < log_.size(); ++at) {
       if (log_.owners[at] == FinalLog::kNoOwner && log_.values[at] != kUnknownValue) {
-        unclaimed_.push_back({log_.values[at], at});
+        unclaimed_.push_back({.value = log_.values[at], .offset = at});
       }
     }
     std::ranges::sort(unclaimed_);

@@ -273,8 +273,9 @@ class AgreementCheck {
   CheckReport run() {
     for (const Append& append : history_.appends()) {
       if (append.outcome != Outcome::kOk || !append.offset) continue;
+      const auto first = *append.offset;
       for (std::uint32_t i = 0; i < append.count; ++i) {
-        see(*append.offset + i, append.value.plus(i), append);
+        see(first + i, append.value.plus(i), append);
       }
     }
     for (const auto& read : history_.reads()) see_all(read.from, read, read);

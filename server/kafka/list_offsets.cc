@@ -115,7 +115,7 @@ class TimeSearch : public std::enable_shared_from_this<TimeSearch> {
         exchange_.router(), std::move(call),
         exchange_.back<ServiceReply>(
             [self = shared_from_this(), &part, memory](std::optional<ServiceReply> response) {
-              take(part, response ? *std::move(response) : failure(Errc::kNotLeader, "no reply"));
+              take(part, std::move(response).value_or(failure(Errc::kNotLeader, "no reply")));
               if (!self->read_on(part)) self->begin_next();
             }));
     return true;

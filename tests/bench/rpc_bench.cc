@@ -19,9 +19,9 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <ratio>
 #include <span>
+#include <string>
 #include <string_view>
 #include <thread>
 #include <utility>
@@ -186,7 +186,7 @@ void run_bare(Clock::duration time) {
 }  // namespace lignum::net
 
 int main(int argc, char** argv) {
-  const std::chrono::seconds time(argc > 1 ? std::atoi(argv[1]) : 2);
+  const std::chrono::seconds time(argc > 1 ? std::stoi(argv[1]) : 2);
   for (int round = 0; round < 3; ++round) {
     lignum::net::run_bare(time);
     for (const std::size_t spin : lignum::net::kSpins) lignum::net::run_rpc(spin, time);

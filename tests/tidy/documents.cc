@@ -151,7 +151,9 @@ Findings check_cited_invariants(const Tree& tree) {
       for (const std::string_view rule : cited_invariants(line)) {
         if (!has_invariant(page, rule)) {
           findings.push_back(
-              {path, number, "docs/internals/invariants.md has no invariant " + std::string(rule)});
+              {.file = path,
+               .line = number,
+               .message = "docs/internals/invariants.md has no invariant " + std::string(rule)});
         }
       }
     }
@@ -197,7 +199,8 @@ Findings check_commands(const Tree& tree) {
                candidate.starts_with("  " + command + " |");
       });
       if (!command.empty() && !known) {
-        findings.push_back({path, number, "./dev has no command '" + command + "'"});
+        findings.push_back(
+            {.file = path, .line = number, .message = "./dev has no command '" + command + "'"});
       }
     }
   }
@@ -232,7 +235,9 @@ Findings check_top_level(const Tree& tree) {
   for (const auto& [path, text] : tree.files()) {
     const std::string top = path.substr(0, path.find('/'));
     if (std::ranges::find(kAllowed, top) == kAllowed.end()) {
-      findings.push_back({path, 0, "'" + top + "' does not belong at the top of the repository"});
+      findings.push_back({.file = path,
+                          .line = 0,
+                          .message = "'" + top + "' does not belong at the top of the repository"});
     }
   }
   return findings;

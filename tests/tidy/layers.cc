@@ -209,7 +209,7 @@ Findings check_layers(const Tree& tree) {
       const Include include = parse_include(line);
       if (std::string message = include.target.empty() ? "" : violation(*layer, include);
           !message.empty()) {
-        findings.push_back({path, number, std::move(message)});
+        findings.push_back({.file = path, .line = number, .message = std::move(message)});
       }
     }
   }

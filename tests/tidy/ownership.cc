@@ -29,7 +29,9 @@ Findings without_listed(const Tree& tree, const std::string& list,
     if (line.empty() || line.starts_with('#')) continue;
     const std::size_t space = line.find(' ');
     if (found.erase(NamePair(line.substr(0, space), line.substr(space + 1))) == 0) {
-      findings.push_back({list, number, "this exception is no longer needed; remove it"});
+      findings.push_back({.file = list,
+                          .line = number,
+                          .message = "this exception is no longer needed; remove it"});
     }
   }
   for (auto& [names, finding] : found) findings.push_back(std::move(finding));

@@ -37,9 +37,11 @@ void check_functions(const std::string& path, std::string_view text, Findings& f
       opened = number;
     } else if (line.starts_with('}')) {
       if (opened != 0 && line == "}" && number - opened - 1 > kFunctionLinesMax) {
-        findings.push_back({path, static_cast<int>(opened),
-                            "function of " + std::to_string(number - opened - 1) +
-                                " lines (at most " + std::to_string(kFunctionLinesMax) + ")"});
+        findings.push_back({.file = path,
+                            .line = static_cast<int>(opened),
+                            .message = "function of " + std::to_string(number - opened - 1) +
+                                       " lines (at most " + std::to_string(kFunctionLinesMax) +
+                                       ")"});
       }
       opened = 0;
     }
@@ -56,13 +58,16 @@ Findings check_sizes(const Tree& tree) {
     }
     const auto lines = lines_of(text);
     if (lines.size() > kFileLinesMax) {
-      findings.push_back({path, 0,
-                          "file of " + std::to_string(lines.size()) + " lines (at most " +
-                              std::to_string(kFileLinesMax) + ")"});
+      findings.push_back({.file = path,
+                          .line = 0,
+                          .message = "file of " + std::to_string(lines.size()) +
+                                     " lines (at most " + std::to_string(kFileLinesMax) + ")"});
     }
     for (std::size_t i = 0; i < lines.size(); ++i) {
       if (columns(lines[i]) > kColumnsMax) {
-        findings.push_back({path, static_cast<int>(i + 1), "line of more than 100 columns"});
+        findings.push_back({.file = path,
+                            .line = static_cast<int>(i + 1),
+                            .message = "line of more than 100 columns"});
       }
     }
     check_functions(path, text, findings);

@@ -74,14 +74,16 @@ Findings check_headers(const Tree& tree) {
   for (const auto& [path, text] : tree.files()) {
     if (is_header(path)) {
       if (!text.starts_with("#pragma once\n")) {
-        findings.push_back({path, 0, "header without #pragma once"});
+        findings.push_back({.file = path, .line = 0, .message = "header without #pragma once"});
       } else if (!text.starts_with("#pragma once\n\n// ")) {
-        findings.push_back({path, 3, "header must open with a comment on its purpose"});
+        findings.push_back(
+            {.file = path, .line = 3, .message = "header must open with a comment on its purpose"});
       }
     } else if (is_source(path)) {
       const std::string own = path.substr(0, path.size() - 2) + "h";
       if (tree.has_file(own) && quoted_include(first_include(text)) != own) {
-        findings.push_back({path, 0, "must include its own header first: " + own});
+        findings.push_back(
+            {.file = path, .line = 0, .message = "must include its own header first: " + own});
       }
     }
   }
@@ -106,7 +108,8 @@ Findings check_targets(const Tree& tree) {
       }
     }
     if (!named) {
-      findings.push_back({path, 0, "is not listed in any CMakeLists.txt"});
+      findings.push_back(
+          {.file = path, .line = 0, .message = "is not listed in any CMakeLists.txt"});
     }
   }
   return findings;
@@ -126,13 +129,14 @@ Findings check_exit_codes(const Tree& tree) {
     if (inside && start != std::string_view::npos && line.substr(start).starts_with('k')) {
       const std::string_view name = line.substr(start, line.find_first_of(" =,", start) - start);
       if (!has_word(mapping, "Errc::" + std::string(name))) {
-        findings.push_back(
-            {header, number, std::string(name) + " is not in cli/output/exit_code.cc"});
+        findings.push_back({.file = header,
+                            .line = number,
+                            .message = std::string(name) + " is not in cli/output/exit_code.cc"});
       }
     }
   }
   if (number == 0) {
-    findings.push_back({header, 0, "is missing"});
+    findings.push_back({.file = header, .line = 0, .message = "is missing"});
   }
   return findings;
 }
@@ -146,7 +150,9 @@ Findings check_trims(const Tree& tree) {
                          path == "server/group/data/retention/trimmer.cc" ||
                          path.starts_with("server/state/shard/shard_state");
     if (!allowed && text.contains(kEncoder)) {
-      findings.push_back({path, 0, "encodes a trim; call Trimmer::trim() with its cause"});
+      findings.push_back({.file = path,
+                          .line = 0,
+                          .message = "encodes a trim; call Trimmer::trim() with its cause"});
     }
   }
   return findings;
@@ -160,7 +166,8 @@ Findings check_open_notes(const Tree& tree) {
       ++number;
       for (const std::string_view note : kOpenNotes) {
         if (has_word(line, note)) {
-          findings.push_back({path, number, "left open: " + std::string(note)});
+          findings.push_back(
+              {.file = path, .line = number, .message = "left open: " + std::string(note)});
         }
       }
     }

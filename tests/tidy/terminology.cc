@@ -84,9 +84,10 @@ void check_terms(std::string_view text, const std::string& path, int line, Findi
     if (retired == kRetiredWords.end()) continue;
     if (std::ranges::any_of(kExemptText, [&](auto exempt) { return text.contains(exempt); }))
       return;
-    findings.push_back(
-        {path, line,
-         "'" + std::string(word) + "' is retired; use " + std::string(retired->replacement)});
+    findings.push_back({.file = path,
+                        .line = line,
+                        .message = "'" + std::string(word) + "' is retired; use " +
+                                   std::string(retired->replacement)});
   }
 }
 
@@ -109,7 +110,9 @@ Findings check_terminology(const Tree& tree) {
       check_terms(line, path, ++number, findings);
       if (path.ends_with(".h") && repeats_glossary(line)) {
         findings.push_back(
-            {path, number, "docs/reference/glossary.md defines this term; do not repeat it"});
+            {.file = path,
+             .line = number,
+             .message = "docs/reference/glossary.md defines this term; do not repeat it"});
       }
     }
   }

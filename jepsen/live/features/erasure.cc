@@ -131,7 +131,9 @@ class ErasureFeature final : public Feature {
                                                described->shards[0].next, std::move(batch));
     if (!ack) return;
     kept_.insert(words.begin(), words.end());
-    secrets_.push_back({words[1], {.offset = ack->offset.next(), .append_time = ack->append_time}});
+    secrets_.push_back(
+        {.word = words[1],
+         .position = {.offset = ack->offset.next(), .append_time = ack->append_time}});
   }
 
   void erase(std::size_t index) {

@@ -184,9 +184,11 @@ void ResumingReader::open() {
   } else {
     options.start = {.kind = TailStart::Kind::kCursor, .cursor = resume_state_->cursor};
   }
+  // NOLINTNEXTLINE(bugprone-unchecked-optional-access): both branches leave it set.
+  const auto& state = *resume_state_;
   choose_filter(options, wanted);
-  options.streams = resume_state_->streams;
-  options.shard = resume_state_->shard;
+  options.streams = state.streams;
+  options.shard = state.shard;
   start_ = options.start.kind;
   follows_ = options.follow;
   settled_ = false;
@@ -196,7 +198,7 @@ void ResumingReader::open() {
                  : 1 + random_.below(pick(random_, std::array<std::uint64_t, 3>{4, 60, 2000}));
   // Sometimes the reader dies later than it has stored its cursor.
   if (random_.chance(1, 4)) leave_in_ += random_.below(20);
-  order_checker_ = std::make_unique<TailOrderChecker>(workload_, resume_state_->positions, wanted);
+  order_checker_ = std::make_unique<TailOrderChecker>(workload_, state.positions, wanted);
   world_.trace_event(TraceKind::kOutcome, host_, 30, tails_, [&] {
     return fmt::format("tail of kind {} from '{}', levels {:#x}, {}", static_cast<int>(start_),
                        options.start.cursor, options.level_mask,

@@ -544,7 +544,7 @@ boost::json::object json_status(const std::vector<NodeView>& nodes,
       row["nodes"].as_array().emplace_back(member.node.value());
       row["hosts"].as_array().emplace_back(member.address);
     }
-    if (problem.duration) row["duration_ms"] = problem.duration->count();
+    if (const auto duration = problem.duration) row["duration_ms"] = duration->count();
     rows.push_back(std::move(row));
     // Scripts for version 1.0.0 wait for this list to be empty, so it omits mere notices.
     if (problem.is_error() || problem.code == "replica_moving")

@@ -379,6 +379,7 @@ void TailReader::search_last(MonotonicTime now) {
   begin_merge(Phase::kScanning);
 }
 
+// NOLINTBEGIN(bugprone-unchecked-optional-access): `last_` is set throughout the scan.
 void TailReader::scan(MonotonicTime now) {
   if (phase_ != Phase::kScanning) return;
   while (true) {
@@ -430,5 +431,6 @@ Result<void> TailReader::count_batch(TailShard& shard) {
   }
   return {};
 }
+// NOLINTEND(bugprone-unchecked-optional-access)
 
 }  // namespace lignum::net

@@ -148,7 +148,7 @@ class Placement {
       group.bytes = static_cast<double>(each.bytes);
       group.members_max = each.nodes_max;
       for (const NodeId node : each.nodes) group.add(&host_of(node));
-      if (each.stalled) group.stalled = &host_of(*each.stalled);
+      if (const auto stalled = each.stalled) group.stalled = &host_of(*stalled);
       group.changed = false;
     }
   }

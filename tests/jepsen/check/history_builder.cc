@@ -156,7 +156,7 @@ class HistoryGenerator {
       return;
     }
     const std::uint64_t count = std::min<std::uint64_t>(random_.below(end() - read.from + 1), 5);
-    draft_.reads.push_back({read, slice(read.from, count)});
+    draft_.reads.push_back({.read = read, .values = slice(read.from, count)});
   }
 
   void deliver() {

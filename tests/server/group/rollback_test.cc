@@ -45,7 +45,7 @@ class RollbackTest : public testing::SingleNodeTest {
     cell.logs = {.make = make_segmented_log(options), .open = open_segmented_log(options)};
     start();
   }
-  void start() {
+  void start() {  // NOLINT(bugprone-derived-method-shadowing-base-method)
     cell.wall += way_back;
     SingleNodeTest::start();
   }

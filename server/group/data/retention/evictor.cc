@@ -405,10 +405,11 @@ void Evictor::trim_shards() {
   // The state does not show trims that are in flight, so they would be proposed again.
   const LogId applied = replica.applied();
   if (applied.term == last_trim_.term && applied.index < last_trim_.index) return;
+  Pass& current = *pass_;
   note_loosened_policies();
-  pass_->check_limit(accepted_limit(deps_.router));
-  storage::FooterSet footers = std::exchange(pass_->footers, {});
-  const Pass pass = *pass_;
+  current.check_limit(accepted_limit(deps_.router));
+  storage::FooterSet footers = std::exchange(current.footers, {});
+  const Pass pass = current;
   const auto& shards = deps_.state.shards();
   auto each = shards.lower_bound(pass.next);
   storage::Lookup<bool> is_done = true;
