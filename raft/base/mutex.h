@@ -3,6 +3,11 @@
 // std::mutex with the annotations of clang's thread-safety analysis, which libstdc++'s own lacks.
 // docs/ARCHITECTURE.md gives the order in which locks may be nested.
 
+#include <pthread.h>
+#include <time.h>
+
+#include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
@@ -56,10 +61,15 @@ class ConditionVariable {
   template <class Clock, class Unit>
   bool wait_until(Mutex& mutex, const std::chrono::time_point<Clock, Unit>& deadline)
       REQUIRES(mutex) {
-    std::unique_lock<std::mutex> lock(mutex.mutex_, std::adopt_lock);
-    const bool in_time = condition_.wait_until(lock, deadline) == std::cv_status::no_timeout;
-    lock.release();
-    return in_time;
+    // A libstdc++ that was configured for a glibc before 2.30, like conda-forge's, waits by the
+    // wall clock instead. Setting that back by an hour would prolong the wait by an hour.
+    static_assert(Clock::is_steady);
+    const Unit since_boot = std::max(deadline.time_since_epoch(), Unit::zero());
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(since_boot);
+    const auto rest = std::chrono::floor<std::chrono::nanoseconds>(since_boot - seconds);
+    const timespec until{.tv_sec = seconds.count(), .tv_nsec = rest.count()};
+    return ::pthread_cond_clockwait(condition_.native_handle(), mutex.mutex_.native_handle(),
+                                    CLOCK_MONOTONIC, &until) != ETIMEDOUT;
   }
   void notify_one() { condition_.notify_one(); }
   void notify_all() { condition_.notify_all(); }
