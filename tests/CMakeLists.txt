@@ -6,9 +6,6 @@ if(NOT LIGNUM_SANITIZE AND NOT LIGNUM_COVERAGE)
 endif()
 foreach(directory raft conformance support storage net server server/http server/kafka cli jepsen
     e2e compatibility bench ${on_sources} fuzz schedule)
-  # Unit tests in these directories are also labeled "core", a subset that builds in half the time.
-  string(REGEX MATCH "^(raft|conformance|storage|net|server|server/kafka)$"
-    lignum_core_directory ${directory})
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${directory}/CMakeLists.txt)
     add_subdirectory(${directory})
   endif()
