@@ -17,7 +17,7 @@ lignum_test(live_report_tests
   LIBRARIES lignum_live_report
   LABELS unit)
 
-lignum_test(sim_disk_tests SOURCES sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit core)
+lignum_test(sim_disk_tests SOURCES sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit)
 lignum_test(sim_unit_tests
   SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/owner_checker_test.cc
     sim/partitions_test.cc sim/tier_checker_test.cc
