@@ -160,9 +160,9 @@ std::string_view corrupt_hard_state(SimNode& node, Random& random) {
   if (random.chance(1, 4)) {
     return lose_hard_state(disk, group, random.below(storage::kHardStateSlotCopies));
   }
-  const std::uint64_t slot = random.below(storage::kHardStateSlots);
+  const std::uint64_t chosen = random.below(storage::kHardStateSlots);
   const std::uint64_t block =
-      storage::hard_state_position(group, slot, random.below(storage::kHardStateSlotCopies));
+      storage::hard_state_position(group, chosen, random.below(storage::kHardStateSlotCopies));
   if (random.chance(1, 4)) {
     const GroupId other(static_cast<std::uint32_t>(random.below(node.plan().data_groups + 1)));
     const std::size_t slot = random.below(storage::kHardStateSlots);
