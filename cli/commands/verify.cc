@@ -77,7 +77,7 @@ double unread_percent(const VerifyTotals& totals) {
                    : 100.0 * static_cast<double>(totals.unread_bytes()) / static_cast<double>(rest);
 }
 
-// Unlike the text of storage::byte_use_name(), these values are stable (docs/reference/logctl.md).
+// Unlike the text of storage::byte_use_name(), these values are stable, because scripts read them.
 std::string_view json_byte_use(ByteUse use) {
   switch (use) {
     case ByteUse::kHeader:

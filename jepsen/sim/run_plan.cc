@@ -488,7 +488,7 @@ void draw_tier(std::uint64_t seed, bool forced, RunPlan& plan) {
 }
 
 void draw_fitness(std::uint64_t seed, RunPlan& plan) {
-  // CI runs these seeds, and neither the corpus nor a mutant names one of them.
+  // CI runs these seeds. The other low ones must keep their runs for the corpus and the mutants.
   plan.node.gossips = seed >= kFirstSoakSeed || (seed >= 73 && seed <= 94);
   if (!plan.node.gossips) return;
   Random random(seed, "fitness");

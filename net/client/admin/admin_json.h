@@ -1,7 +1,7 @@
 #pragma once
 
 // Streams, users, consumer groups and resource pools as JSON, for `logctl` and the HTTP API.
-// docs/reference/logctl.md describes the members.
+// docs/reference/logctl.md explains the members that are not obvious.
 
 #include <boost/json/array.hpp>
 #include <boost/json/object.hpp>

@@ -140,7 +140,7 @@ struct MemberClient {
                                                     std::string_view cluster_id,
                                                     const ClientOptions& access);
 
-// The state of the cluster as a JSON object. docs/reference/logctl.md describes the members.
+// The state of the cluster as a JSON object. docs/reference/logctl.md explains some members.
 [[nodiscard]] boost::json::object json_cluster(const std::vector<NodeView>& nodes,
                                                const std::vector<GroupView>& groups);
 
