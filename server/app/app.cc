@@ -163,6 +163,8 @@ class App::Impl {
   void watch_catch_up();
   // Logs how to create the first user, at most once. The node's list of users must be current.
   void warn_if_no_users();
+  // Warns at most once. A check at startup would miss the streams that the node learns of later.
+  void watch_tiered_streams();
   // Returns the previous level.
   Result<std::string> change_log_level(std::string_view level);
   // Returns the host:port on which clients are served.
@@ -249,6 +251,8 @@ class App::Impl {
   bool ready_ = false;
   bool stopped_ = false;
   bool checked_users_ = false;
+  bool warned_of_tier_ = false;
+  Epoch checked_epoch_;
   // The largest size that the file system of the data directory has had.
   std::uint64_t disk_capacity_ = 0;
   std::uint64_t expiry_ticks_ = 0;
@@ -279,6 +283,7 @@ void App::Impl::watch_directory() {
     watch_disk_size();
     if (const auto valid = check_token(); !valid) end(valid.error());
     if (host_->metadata().knows_users()) warn_if_no_users();
+    if (!backups_) watch_tiered_streams();
     if (++expiry_ticks_ % kTicksPerExpiryCheck == 1) remove_expired_users(host_->router());
     services_->audit->on_tick();
     services_->balancer->on_tick(*services_);
@@ -317,6 +322,13 @@ void App::Impl::warn_if_no_users() {
   if (access.reachable && !access.insecure && host_->metadata().users()->empty()) {
     logging_.write(Severity::kWarn, first_user_line(settings_.options, server_->port()));
   }
+}
+
+void App::Impl::watch_tiered_streams() {
+  const auto table = host_->router().table();
+  if (warned_of_tier_ || table == nullptr || table->epoch() == checked_epoch_) return;
+  checked_epoch_ = table->epoch();
+  warned_of_tier_ = warn_if_tiered(*table, logging_);
 }
 
 void App::Impl::watch_catch_up() {

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "net/proto/client.pb.h"
+#include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
 #include "net/rpc/listener.h"
 #include "net/rpc/rpc_server.h"
@@ -505,6 +506,22 @@ Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups,
                               human_bytes(DiskLimit::highest_for(size.capacity))));
   }
   return {};
+}
+
+bool warn_if_tiered(const net::RoutingTable& table, Logging& logging) {
+  const net::StreamRoute* tiered = nullptr;
+  table.visit_after("", [&](const net::StreamRoute& stream) {
+    if (stream.local_retention_ms) tiered = &stream;
+    return tiered == nullptr;
+  });
+  if (tiered == nullptr) return false;
+  // The line does not tell the operator to set it, because a test copy of a cluster must not.
+  logging.write(Severity::kWarn,
+                fmt::format("stream '{}' is tiered, but backup.url is not set, so this node can "
+                            "neither offload records nor read offloaded ones; see "
+                            "docs/operating/tiering.md",
+                            tiered->name));
+  return true;
 }
 
 AccessPolicy access_policy(const Options& options) {

@@ -127,6 +127,9 @@ void update_disk_limit(const Options& options, std::uint64_t capacity, GroupHost
 // Fails if the limit is too small for `groups` data groups, and warns if it is too large.
 [[nodiscard]] Result<void> check_disk_limit(const DiskLimit::Size& size, std::uint32_t groups,
                                             Logging& logging);
+// For a node without backup.url: warns if `table` has a tiered stream, and returns whether it did.
+// Visits every stream otherwise.
+[[nodiscard]] bool warn_if_tiered(const net::RoutingTable& table, Logging& logging);
 [[nodiscard]] AccessPolicy access_policy(const Options& options);
 // The caller must still add the TLS keys and the hello reply to the result. The arguments must
 // outlive the server.

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.e2e.tier.offloaded import wait_until_offloaded
 from tests.harness import wait_until
 from tests.harness.kafka import DEFAULT_SOURCE, DELETE, SET, connect
 
@@ -163,3 +164,17 @@ def test_first_tiered_stream_needs_an_administrator(node):
     node.logctl("streams", "create", "first", "--local-retention", "1h")
     for command in commands:
         node.logctl(*command, login=login)
+
+
+def test_node_that_has_lost_its_backup_url_says_so(cluster):
+    node = start(cluster)
+    node.logctl("streams", "create", "cold", "--local-retention", "0s")
+    node.logctl("append", "cold", stdin="one\n")
+    wait_until_offloaded(node, "cold")
+    assert "backup.url is not set" not in node.log()
+    node.stop()
+    node.flags = []
+    node.start()
+    node.wait_for_log("stream 'cold' is tiered, but backup.url is not set")
+    wait_until(lambda: "tier_unreadable" in [each["code"] for each in node.status()["problems"]],
+               "the status lists the problem")
