@@ -1,5 +1,6 @@
 #include "jepsen/sim/kafka/kafka_plan.h"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <optional>
