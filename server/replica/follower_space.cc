@@ -53,7 +53,8 @@ std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) co
     const auto left = full_.find(peer.replica);
     if (left != full_.end() && left->second.space_left < bytes) {
       full.push_back(peer.replica.node.value());
-    } else if (peer.state != raft::ProgressState::kSnapshot) {
+    } else if (peer.state == raft::ProgressState::kReplicate) {
+      // A dead node counts as active for a while, even for a new leader, but it is only probed.
       storing.push_back(peer.replica);
     }
   }

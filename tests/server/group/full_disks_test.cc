@@ -146,6 +146,19 @@ TEST_F(FullFollowersTest, OneFullFollowerStopsAppendsOnlyWhileTheOtherIsDown) {
   EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
 }
 
+TEST_F(FullFollowersTest, NewLeaderDoesNotCountOnAFollowerThatHasNotAnswered) {
+  set_free(first_, 0);
+  cluster.cut_off(second_);
+  cluster.advance(3 * kElection);
+  expect_names(append_until_refused(kSmall), first_);
+  for (const std::size_t next : {first_, leader_}) {
+    ASSERT_TRUE(leading_replica().transfer_leadership(cluster.cell(next).self));
+    ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) == next; }));
+  }
+  expect_names(append_bytes(kLarge), first_);
+  expect_trim_commits();
+}
+
 TEST_F(FullFollowersTest, MarginStoresTheBatchInFlightButNoFurtherOnes) {
   // A leader leaves 16 MiB free, and a follower 8 MiB.
   set_free(first_, 14U << 20U);
