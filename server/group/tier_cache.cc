@@ -41,6 +41,11 @@ std::size_t cached_bytes(const TierObjectRef& object) {
          object.record->batches() * (sizeof(storage::IndexEntry) + sizeof(storage::ShardEntry));
 }
 
+// What its decryption needs in addition.
+std::size_t scratch_bytes_of(const schema::ObjectName& name) {
+  return name.key_id().empty() ? 0 : name.bytes();
+}
+
 }  // namespace
 
 // Guarded by the cache's mutex, except that `loaded` never changes once it is set.
@@ -102,6 +107,10 @@ bool TierCache::is_over_quota(const std::string& account, MonotonicTime now) {
              Duration::zero();
 }
 
+bool TierCache::is_too_large(const TierObjectRef& object) const {
+  return cached_bytes(object) + scratch_bytes_of(stored_name(object)) > memory_.largest_grant();
+}
+
 TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRef& object,
                                      const std::string& account, const Wake& wake) {
   const schema::ObjectName& name = stored_name(object);
@@ -117,7 +126,7 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
       if (!slot->loaded && std::ranges::count(slot->wakes, wake) == 0) slot->wakes.push_back(wake);
       return slot;
     }
-    if (!may_download) return nullptr;
+    if (!may_download || is_too_large(object)) return nullptr;
     const std::size_t bytes = cached_bytes(object);
     const std::size_t units =
         std::clamp(bytes, downloads_.options().units / kDownloadsMax, downloads_.largest_grant());
@@ -131,7 +140,7 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
     slot = std::make_shared<Slot>(Slot{.name = name,
                                        .account = account,
                                        .bytes = bytes,
-                                       .scratch_bytes = name.key_id().empty() ? 0 : name.bytes(),
+                                       .scratch_bytes = scratch_bytes_of(name),
                                        .demanded = wake != nullptr,
                                        .download = *std::move(share)});
     if (!reserve(*slot, now)) return nullptr;

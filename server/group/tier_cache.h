@@ -76,10 +76,12 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
 
   // Starts the download on Pool::kStore, unless that has happened already. Returns null if the
   // cache or the account's share of the downloads is full, or if is_over_quota(); the caller may
-  // try again later. Without `wake`, this is a prefetch, whose object yields its place to one that
-  // a reader waits for.
+  // try again later, unless is_too_large(). Without `wake`, this is a prefetch, whose object yields
+  // its place to one that a reader waits for.
   Ticket request(Env& env, GroupId group, const TierObjectRef& object, const std::string& account,
                  const Wake& wake) EXCLUDES(mutex_);
+  // True if the object would not fit even into an unused memory pool.
+  [[nodiscard]] bool is_too_large(const TierObjectRef& object) const;
   // True while the account's earlier downloads exceed its user's --read-rate or --search-cpu.
   [[nodiscard]] bool is_over_quota(const std::string& account, MonotonicTime now);
   // Returns null during the download. Fails like TierStore::load().

@@ -211,7 +211,9 @@ net::BackupOptions TierWorkload::draw_options() {
     std::ranges::reverse(keys_.encryption);
   calls_fail_ = random_.chance(1, 3);
   net::BackupOptions options;
-  options.bundle_bytes = std::max(kBundleBytesMin, std::bit_floor(bytes / kBundlesWanted));
+  // Real bundles take about a quarter of the smallest memory pool that is recommended for a tier.
+  options.bundle_bytes = std::clamp(std::bit_floor(bytes / kBundlesWanted), kBundleBytesMin,
+                                    nodes_.front()->plan().memory_bytes / 4);
   options.keys = keys_.encryption;
   options.scheduled = !faulty_ || random_.chance(3, 4);
   options.sublist_bundles = 3;

@@ -327,6 +327,22 @@ class TierShareTest : public TierReadTest {
   }
 };
 
+TEST_F(TierShareTest, ObjectThatCanNeverFitIsRefusedAtOnceAndEvictsNothing) {
+  ASSERT_NE(load(bundle(1), {}), nullptr);
+  // The pool has 4 MiB, and decryption doubles the size.
+  schema::BundleRecord encrypted = *object(TierObjectKind::kBundle, "large", 2 << 20).record;
+  encrypted.mutable_object()->set_key_id("key");
+  const TierObjectRef large{.kind = TierObjectKind::kBundle,
+                            .record = std::make_shared<schema::BundleRecord>(encrypted)};
+  const auto message = std::make_shared<std::string>();
+  tier->group().store().tier().load(large, {}, [message](const auto& loaded) {
+    *message = loaded ? "loaded" : loaded.error().error.message();
+  });
+  EXPECT_THAT(*message, ::testing::HasSubstr("too large for this node's memory"));
+  EXPECT_NE(tier->cache->find(bundle(1), {}), nullptr);
+  EXPECT_NE(load(object(TierObjectKind::kBundle, "plain", 2 << 20), {}), nullptr);
+}
+
 TEST_F(TierShareTest, AlternatingSublistsAndAbandonedBundlesDoesNotEnlargeAShare) {
   for (int i = 0; i < 20; ++i) {
     give_up(i, "eve");

@@ -147,6 +147,10 @@ void TierReader::serve(Waiter waiter) {
   if (cache == nullptr) {
     return reply(std::unexpected(tier_unavailable("backup.url is not set on this node")));
   }
+  if (cache->is_too_large(object)) {
+    return reply(std::unexpected(
+        tier_unavailable("an object is too large for this node's memory; raise limits.memory")));
+  }
   const MonotonicTime now = deps_.env.now().monotonic;
   if (!ticket) ticket = cache->request(deps_.env, deps_.group, object, wait.account, wake_);
   Result<TierObjectPtr> loaded = ticket ? cache->take(ticket, now) : nullptr;
