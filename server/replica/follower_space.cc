@@ -44,7 +44,7 @@ void FollowerSpace::observe(ReplicaId from, std::optional<std::uint64_t> space_l
   }
 }
 
-std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) const {
+std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes, Probed probed) const {
   if (full_.empty()) return {};
   std::vector<std::uint32_t> full;
   std::vector<ReplicaId> storing = {core_.self()};
@@ -53,8 +53,8 @@ std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) co
     const auto left = full_.find(peer.replica);
     if (left != full_.end() && left->second.space_left < bytes) {
       full.push_back(peer.replica.node.value());
-    } else if (peer.state == raft::ProgressState::kReplicate) {
-      // A dead node counts as active for a while, even for a new leader, but it is only probed.
+    } else if (peer.state == raft::ProgressState::kReplicate ||
+               (peer.state == raft::ProgressState::kProbe && probed == Probed::kStore)) {
       storing.push_back(peer.replica);
     }
   }
@@ -62,11 +62,19 @@ std::vector<std::uint32_t> FollowerSpace::blocking_nodes(std::uint64_t bytes) co
   return full;
 }
 
+// A report may predate all uncommitted entries. They count twice, because the core assumes less
+// overhead for each entry than the log does.
+std::uint64_t FollowerSpace::with_uncommitted(std::size_t bytes) const {
+  return bytes + 2 * core_.load().uncommitted_bytes;
+}
+
+bool FollowerSpace::awaits_probe(std::size_t bytes) const {
+  return !full_.empty() && !blocking_nodes(with_uncommitted(bytes), Probed::kAreDown).empty();
+}
+
 std::optional<Error> FollowerSpace::refusal(std::size_t bytes) const {
   if (full_.empty()) return std::nullopt;
-  // A report may predate all uncommitted entries. They count twice, because the core assumes less
-  // overhead for each entry than the log does.
-  const auto nodes = blocking_nodes(bytes + 2 * core_.load().uncommitted_bytes);
+  const auto nodes = blocking_nodes(with_uncommitted(bytes), Probed::kStore);
   if (nodes.empty()) return std::nullopt;
   return Error(Errc::kNoSpace,
                fmt::format("{}, so no quorum of group {} can store more; trim streams, delete "
@@ -112,7 +120,7 @@ void FollowerSpace::tick(bool own_disk_full) {
     return;
   }
   const bool waits = !advanced && core_.last().index > commit_;
-  const auto nodes = waits ? blocking_nodes(1) : std::vector<std::uint32_t>();
+  const auto nodes = waits ? blocking_nodes(1, Probed::kStore) : std::vector<std::uint32_t>();
   // A leader whose own disk is full stays. Otherwise leadership could circulate forever, and each
   // election would use up space that is reserved for trims.
   const bool stays = !nodes.empty() && (own_disk_full || !others_can_elect());

@@ -48,6 +48,10 @@ class FollowerSpace {
   // Returns kNoSpace, naming the nodes, if full disks would keep a quorum from storing an entry of
   // `bytes` after the uncommitted ones.
   [[nodiscard]] std::optional<Error> refusal(std::size_t bytes) const;
+  // For an entry without a refusal(): true if its quorum needs a follower that is being probed. The
+  // entry must then wait, because a dead follower counts as active for two election timeouts after
+  // its last reply or this leader's election.
+  [[nodiscard]] bool awaits_probe(std::size_t bytes) const;
   // Called at every tick, before the core's. `own_disk_full` refers to this replica's disk.
   void tick(bool own_disk_full);
 
@@ -59,10 +63,14 @@ class FollowerSpace {
     raft::Ticks idle_ticks = 0;
   };
 
+  // What to assume of the active followers that are being probed.
+  enum class Probed : std::uint8_t { kStore, kAreDown };
+
   void count_idle_ticks();
+  [[nodiscard]] std::uint64_t with_uncommitted(std::size_t bytes) const;
   // Returns the nodes of the voters that lack space for `bytes`, or none if the remaining voters
   // can commit without them.
-  [[nodiscard]] std::vector<std::uint32_t> blocking_nodes(std::uint64_t bytes) const;
+  [[nodiscard]] std::vector<std::uint32_t> blocking_nodes(std::uint64_t bytes, Probed probed) const;
   [[nodiscard]] bool others_can_elect() const;
 
   const GroupId group_;

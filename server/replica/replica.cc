@@ -99,7 +99,9 @@ storage::SpaceStatus Replica::space(std::size_t bytes, EntryUse use) {
   const storage::SpaceStatus own_space = space_guard_.space(bytes, use);
   if (own_space != storage::SpaceStatus::kReady || use == EntryUse::kFreesSpace) return own_space;
   follower_refusal_ = follower_space_.refusal(bytes + kLogEntryOverheadBytes);
-  return follower_refusal_ ? storage::SpaceStatus::kNoSpace : own_space;
+  if (follower_refusal_) return storage::SpaceStatus::kNoSpace;
+  const bool waits = follower_space_.awaits_probe(bytes + kLogEntryOverheadBytes);
+  return waits ? storage::SpaceStatus::kPreparing : own_space;
 }
 
 Result<LogId> Replica::propose(Entry entry) {

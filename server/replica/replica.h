@@ -225,7 +225,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // entries that are not staged yet. Returns kPreparing (retry soon) while the next log segment is
   // being preallocated, and while too much log waits for a checkpoint (kCheckpointBacklogMax).
   // `use` says whether the entry eventually frees space, as a trim does; such an entry may fit even
-  // on a full disk. Any other entry also gets kNoSpace if too many followers have no space for it.
+  // on a full disk. Any other entry also gets kNoSpace if too many followers have no space for it,
+  // and kPreparing while that depends on a follower that has not answered.
   [[nodiscard]] storage::SpaceStatus space(std::size_t bytes, EntryUse use = EntryUse::kTakesSpace);
   // Returns the error of the last checkpoint (kNoSpace or kUnavailable) if it failed and too much
   // log waits for a checkpoint; otherwise nullopt. The next attempt follows within a second.

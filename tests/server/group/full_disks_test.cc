@@ -146,17 +146,31 @@ TEST_F(FullFollowersTest, OneFullFollowerStopsAppendsOnlyWhileTheOtherIsDown) {
   EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
 }
 
-TEST_F(FullFollowersTest, NewLeaderDoesNotCountOnAFollowerThatHasNotAnswered) {
-  set_free(first_, 0);
-  cluster.cut_off(second_);
-  cluster.advance(3 * kElection);
-  expect_names(append_until_refused(kSmall), first_);
-  for (const std::size_t next : {first_, leader_}) {
-    ASSERT_TRUE(leading_replica().transfer_leadership(cluster.cell(next).self));
-    ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) == next; }));
+// One follower is full, and the other has not answered the leader, which was just elected.
+class ProbedFollowerTest : public FullFollowersTest {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(FullFollowersTest::SetUp());
+    set_free(first_, 0);
+    cluster.cut_off(second_);
+    cluster.advance(3 * kElection);
+    expect_names(append_until_refused(kSmall), first_);
+    for (const std::size_t next : {first_, leader_}) {
+      ASSERT_TRUE(leading_replica().transfer_leadership(cluster.cell(next).self));
+      ASSERT_TRUE(cluster.wait([&] { return cluster.leader(kData) == next; }));
+    }
   }
+};
+
+TEST_F(ProbedFollowerTest, AppendIsRefusedIfTheFollowerIsDown) {
   expect_names(append_bytes(kLarge), first_);
   expect_trim_commits();
+}
+
+TEST_F(ProbedFollowerTest, AppendSucceedsIfTheFollowerAnswers) {
+  cluster.heal();
+  const auto reply = append_bytes(kLarge);
+  EXPECT_TRUE(reply && reply->response.has_append()) << message_of(reply);
 }
 
 TEST_F(FullFollowersTest, MarginStoresTheBatchInFlightButNoFurtherOnes) {
