@@ -107,15 +107,31 @@ bool TierCache::is_over_quota(const std::string& account, MonotonicTime now) {
              Duration::zero();
 }
 
-bool TierCache::is_too_large(const TierObjectRef& object) const {
-  return cached_bytes(object) + scratch_bytes_of(stored_name(object)) > memory_.largest_grant();
+Result<void> TierCache::check_size(Env& env, const TierObjectRef& object) {
+  const std::size_t bytes = cached_bytes(object) + scratch_bytes_of(stored_name(object));
+  if (bytes <= memory_.largest_grant()) return {};
+  const std::string reason = "an object is too large for this node's memory; raise limits.memory";
+  bool warns = false;
+  {
+    const MutexLock lock(mutex_);
+    warns = is_warning_due(env.now().monotonic);
+  }
+  // Kafka clients get no error text.
+  if (warns) env.report(Severity::kWarn, "cannot read from the backup location: " + reason);
+  return fail(Errc::kTooLarge, reason);
+}
+
+bool TierCache::is_warning_due(MonotonicTime now) {
+  if (now < next_warning_) return false;
+  next_warning_ = now + kMinute;
+  return true;
 }
 
 TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRef& object,
                                      const std::string& account, const Wake& wake) {
   const schema::ObjectName& name = stored_name(object);
   const MonotonicTime now = env.now().monotonic;
-  const bool may_download = !is_over_quota(account, now);
+  const bool may_download = !is_over_quota(account, now) && check_size(env, object);
   Ticket slot;
   {
     const MutexLock lock(mutex_);
@@ -126,7 +142,7 @@ TierCache::Ticket TierCache::request(Env& env, GroupId group, const TierObjectRe
       if (!slot->loaded && std::ranges::count(slot->wakes, wake) == 0) slot->wakes.push_back(wake);
       return slot;
     }
-    if (!may_download || is_too_large(object)) return nullptr;
+    if (!may_download) return nullptr;
     const std::size_t bytes = cached_bytes(object);
     const std::size_t units =
         std::clamp(bytes, downloads_.options().units / kDownloadsMax, downloads_.largest_grant());
@@ -257,8 +273,7 @@ void TierCache::complete(Env& env, Slot& slot, Result<TierObject> loaded) {
     stats_.last_download = now;
     stats_.error = loaded ? "" : loaded.error().message();
     // Readers are not told the reason, so the operator must find it in the log.
-    if (!loaded && now >= next_warning_) {
-      next_warning_ = now + kMinute;
+    if (!loaded && is_warning_due(now)) {
       warning = "cannot read from the backup location: " + loaded.error().message();
     }
     const std::size_t unneeded = loaded ? slot.scratch_bytes : slot.memory.units();

@@ -76,12 +76,13 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
 
   // Starts the download on Pool::kStore, unless that has happened already. Returns null if the
   // cache or the account's share of the downloads is full, or if is_over_quota(); the caller may
-  // try again later, unless is_too_large(). Without `wake`, this is a prefetch, whose object yields
-  // its place to one that a reader waits for.
+  // try again later, unless check_size() fails. Without `wake`, this is a prefetch, whose object
+  // yields its place to one that a reader waits for.
   Ticket request(Env& env, GroupId group, const TierObjectRef& object, const std::string& account,
                  const Wake& wake) EXCLUDES(mutex_);
-  // True if the object would not fit even into an unused memory pool.
-  [[nodiscard]] bool is_too_large(const TierObjectRef& object) const;
+  // Fails with kTooLarge if the object would not fit even into an unused memory pool, and logs that
+  // at most once a minute.
+  [[nodiscard]] Result<void> check_size(Env& env, const TierObjectRef& object) EXCLUDES(mutex_);
   // True while the account's earlier downloads exceed its user's --read-rate or --search-cpu.
   [[nodiscard]] bool is_over_quota(const std::string& account, MonotonicTime now);
   // Returns null during the download. Fails like TierStore::load().
@@ -116,6 +117,8 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   // Evicts objects until the memory for `slot` is available. Returns false if that is impossible.
   [[nodiscard]] bool reserve(Slot& slot, MonotonicTime now) REQUIRES(mutex_);
   void complete(Env& env, Slot& slot, Result<TierObject> loaded) EXCLUDES(mutex_);
+  // Returns true at most once a minute.
+  [[nodiscard]] bool is_warning_due(MonotonicTime now) REQUIRES(mutex_);
   Position erase(Position position) REQUIRES(mutex_);
 
   const std::unique_ptr<TierStore> store_;

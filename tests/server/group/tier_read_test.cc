@@ -339,6 +339,7 @@ TEST_F(TierShareTest, ObjectThatCanNeverFitIsRefusedAtOnceAndEvictsNothing) {
     *message = loaded ? "loaded" : loaded.error().error.message();
   });
   EXPECT_THAT(*message, ::testing::HasSubstr("too large for this node's memory"));
+  EXPECT_THAT(node->world.reports, ::testing::Contains(::testing::HasSubstr("limits.memory")));
   EXPECT_NE(tier->cache->find(bundle(1), {}), nullptr);
   EXPECT_NE(load(object(TierObjectKind::kBundle, "plain", 2 << 20), {}), nullptr);
 }

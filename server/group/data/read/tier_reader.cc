@@ -147,9 +147,9 @@ void TierReader::serve(Waiter waiter) {
   if (cache == nullptr) {
     return reply(std::unexpected(tier_unavailable("backup.url is not set on this node")));
   }
-  if (cache->is_too_large(object)) {
-    return reply(std::unexpected(
-        tier_unavailable("an object is too large for this node's memory; raise limits.memory")));
+  // Another node may have more memory, so the client may retry.
+  if (const auto fits = cache->check_size(deps_.env, object); !fits) {
+    return reply(std::unexpected(tier_unavailable(fits.error().message())));
   }
   const MonotonicTime now = deps_.env.now().monotonic;
   if (!ticket) ticket = cache->request(deps_.env, deps_.group, object, wait.account, wake_);
