@@ -1,6 +1,7 @@
 // Membership changes by joint consensus (thesis 4.1, 4.2.1, 4.2.2, 4.3). Part of Core; see
 // core_state.h.
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <span>

@@ -16,7 +16,6 @@
 #include <string>
 #include <system_error>
 #include <utility>
-#include <vector>
 
 #include "cli/agent/follow_options.h"
 #include "cli/agent/followed_file.h"

@@ -14,7 +14,6 @@
 #include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

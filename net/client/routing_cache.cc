@@ -5,7 +5,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "net/proto/client.pb.h"
 #include "net/wire/cluster_lineage.h"

@@ -6,7 +6,6 @@
 #include <map>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"

@@ -1,5 +1,6 @@
 #include "storage/columns/block_header.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>

@@ -1,5 +1,6 @@
 #include "storage/columns/column_cache.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <iterator>
 #include <memory>

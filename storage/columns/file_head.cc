@@ -1,5 +1,6 @@
 #include "storage/columns/file_head.h"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>

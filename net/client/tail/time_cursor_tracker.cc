@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <optional>
 #include <span>
-#include <vector>
 
 #include "net/client/client.h"
 #include "net/client/tail/start_positions.h"

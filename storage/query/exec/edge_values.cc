@@ -9,7 +9,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "storage/query/exec/key_table.h"
 #include "storage/query/exec/row_block.h"

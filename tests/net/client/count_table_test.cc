@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include <cstdint>
-#include <cstdlib>
 #include <initializer_list>
 #include <map>
 #include <optional>

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include <array>
-#include <cstdlib>
 #include <fstream>
 #include <string>
 #include <vector>
