@@ -696,9 +696,7 @@ void Replica::tick(MonotonicTime now) {
   core_.tick();
   leadership_.watch_fitness();
   if (leadership_.abandons_proposals()) waiters_.fail_all();
-  // A read waits for its entries to be applied, and those wait for the disk.
-  if (reads_.size() > 0 && other_leader() && fitness().view()->own.has(net::Unfit::kDiskStuck))
-    reads_.fail_all(Error(Errc::kNotLeader, "this node's disk does not respond; ask the leader"));
+  refer_waiting_reads();
   sender_.tick(core_);
   receiver_.tick(core_.commit());
   catch_up_.retry();
@@ -706,6 +704,19 @@ void Replica::tick(MonotonicTime now) {
   repair_source_.tick();
   scrubber_.tick(now);
   schedule_pump();
+}
+
+// A read waits for its entries to be applied, and those wait for the disk. redirect_read() refers
+// the reads of records that arrive while the leader is fitter, and this refers the earlier ones. It
+// does not repeat that, because a client that wants this very replica will ask again.
+void Replica::refer_waiting_reads() {
+  const auto leader = other_leader();
+  const bool fitter = group_ != kMetaGroup && leader && fitness().ranks_below(*leader);
+  const bool newly_fitter = !std::exchange(has_fitter_leader_, fitter) && fitter;
+  if (reads_.size() == 0 || !leader) return;
+  if (fitness().view()->own.has(net::Unfit::kDiskStuck))
+    reads_.fail_all(Error(Errc::kNotLeader, "this node's disk does not respond; ask the leader"));
+  if (newly_fitter) reads_.fail_all(Error(Errc::kNotLeader, "this node may lag; ask the leader"));
 }
 
 Leadership::DiskWork Replica::disk_work() const {

@@ -441,6 +441,7 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   // one write, and idle groups cost little.
   [[nodiscard]] MonotonicTime next_tick(MonotonicTime now) const;
   void tick(MonotonicTime now);
+  void refer_waiting_reads();
   // True if ticks are needed: the group has other members, or an operation waits for the disk.
   [[nodiscard]] bool ticks() const {
     const bool disk = writer_.flushing() || space_guard_.missed() || leadership_.stuck();
@@ -502,6 +503,8 @@ class Replica final : LogWriter::Events, DiskSpaceGuard::Host, Leadership::Host 
   LogScrubber scrubber_;
   Waiters waiters_;
   ReadWaiters reads_;
+  // As of the last tick.
+  bool has_fitter_leader_ = false;
   // The group's commit index at some time, according to a ReadIndex.
   struct CommitSample {
     Index index;

@@ -52,6 +52,32 @@ TEST_F(Redirect, FollowerRefersUnpinnedReadsToAFitterLeader) {
   }
 }
 
+TEST_F(Redirect, ReadThatWaitsWhenItsNodeBecomesUnfitIsReferredOnce) {
+  const std::size_t leads = cluster.leader(testing::kData).value();
+  const std::size_t follows = (leads + 1) % 3;
+  testing::SimNode& node = cluster.node(follows);
+  node.world.hold_flushes(true);
+  (void)cluster.call(leads, testing::append_request(stream, 0), testing::make_batch(1, {}));
+  wire::Request read = testing::read_request(stream, 0, 0);
+  read.mutable_read()->set_linearizable(true);
+  read.set_deadline_ms(10'000);
+  const testing::Pending early = node.send(read);
+  cluster.advance(100 * kMillisecond);
+  ASSERT_FALSE(*early);
+
+  const NodeVerdict slow{.reasons = {{.cause = net::Unfit::kSlowDisk, .rank = kRankImpaired}}};
+  node.host().router().fitness().inject(FitnessView{.self = id_of(follows), .own = slow});
+  cluster.advance(300 * kMillisecond);
+  ASSERT_EQ(testing::code_of(*early), Errc::kNotLeader);
+  EXPECT_EQ((*early)->response.failure().leader_node(), id_of(leads).value());
+
+  const testing::Pending pinned = node.send(read);
+  cluster.advance(300 * kMillisecond);
+  node.world.hold_flushes(false);
+  ASSERT_TRUE(cluster.wait([&] { return pinned->has_value(); }));
+  EXPECT_EQ(testing::code_of(*pinned), Errc{});
+}
+
 TEST_F(Redirect, ReferralsSkipSilentNodes) {
   const Router& router = cluster.node(0).host().router();
   FitnessView view;
