@@ -163,13 +163,13 @@ class VictoriaLogs(Server):
         self.wait_for("/health")
 
     def wait_until_compressed(self):
-        self.get("/internal/force_flush")
+        self.exchange(self.connect(), "POST", "/internal/force_flush")
         # Nothing tells when the flushed parts have been merged and written.
         time.sleep(6)
 
     def merge(self):
         """Gives searches the best layout. It is optional, so it does not count as ingesting."""
-        self.get("/internal/force_merge")
+        self.exchange(self.connect(), "POST", "/internal/force_merge")
         # The merge begins in the background.
         time.sleep(1)
         wait_until(lambda: "vl_active_force_merges 0" in self.get("/metrics"), seconds=3600)
