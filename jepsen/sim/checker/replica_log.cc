@@ -226,7 +226,7 @@ Result<std::optional<RestoredShard>> read_restored_shard(SimDisk& disk,
   TRY_ASSIGN(shard, restored_state(disk, group, key));
   if (!shard) return std::nullopt;
   TRY_ASSIGN(opened, open_offline(disk, limits, group));
-  RestoredShard restored{.batches = {}, .next = shard->next};
+  RestoredShard restored{.batches = {}, .next = shard->next, .erased = shard->erased};
   if (shard->compaction) {
     const auto& range = shard->compaction->current;
     TRY_ASSIGN(chunks, read_entries(*opened.log, net::compacted_log_of(key),

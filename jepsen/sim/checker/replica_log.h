@@ -19,6 +19,7 @@
 #include "raft/entry.h"
 #include "raft/hard_state.h"
 #include "server/group/host/group_files.h"
+#include "storage/format/offset_set.h"
 
 namespace lignum::jepsen {
 
@@ -57,6 +58,8 @@ struct ShardExtent {
   Offset next;
   // The first batches, which only the tier has.
   std::vector<Entry> offloaded{};
+  // Whether the backup warned that it still holds erased records of the group.
+  bool holds_erased = false;
 };
 
 // Opens the group's log on `disk` as a starting node would, and returns the term and index of the
@@ -85,6 +88,8 @@ struct RestoredShard {
   // Those of its compacted log first.
   std::vector<Entry> batches;
   Offset next;
+  // The offsets that the restored replica hides. `batches` may still have their records.
+  OffsetSet erased;
 };
 // Reads a shard from a disk that a restore has just written, as the group's snapshot file describes
 // it, but without its offloaded records. Returns nothing if the group does not have the shard.

@@ -41,6 +41,7 @@
 #include "storage/columns/column_cache.h"
 #include "storage/format/feature_level.h"
 #include "storage/format/record_batch_reader.h"
+#include "storage/format/record_erasure.h"
 
 namespace lignum::jepsen {
 
@@ -593,7 +594,9 @@ Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
     if (!restored) continue;
     restored->batches.insert(restored->batches.begin(), section.offloaded.begin(),
                              section.offloaded.end());
-    for (const Entry& batch : restored->batches) {
+    for (Entry& batch : restored->batches) {
+      // A backup that warns may keep erased records, but a restore must hide them (invariant E1).
+      if (section.holds_erased) TRY(erase_records(batch, restored->erased));
       TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
       while (true) {
         TRY_ASSIGN(record, reader.next());

@@ -71,6 +71,12 @@ const net::ClusterKeys& signing_keys() {
   return *kKeys;
 }
 
+bool warns_of_erased_records(const net::BackupResult& outcome, GroupId group) {
+  const std::string text = fmt::format("group {} still holds erased records", group.value());
+  return std::ranges::any_of(
+      outcome.warnings, [&text](const std::string& warning) { return warning.contains(text); });
+}
+
 // Returns a random offloaded batch of each shard on the node.
 Result<std::vector<Entry>> sample_offloaded(SimNode& node, TierChecker& checker, Random& random) {
   std::vector<Entry> sample;
@@ -366,7 +372,7 @@ void BackupWorkload::verify(const net::BackupResult& outcome, MonotonicTime invo
       return world_.violate(Verdict::kSafety, "a backup lacks records: " + group.missing());
     }
     if (!group.has_list() || !group.missing().empty()) continue;
-    const auto added = add_extents(repository, group, **disk, extents);
+    const auto added = add_extents(repository, outcome, group, **disk, extents);
     if (!added) return violation(added.error().message());
     if (compaction_ == nullptr) continue;
     const auto tables =
@@ -460,6 +466,7 @@ Result<std::unique_ptr<SimDisk>> BackupWorkload::restore(net::BackupRepository& 
 }
 
 Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
+                                         const net::BackupResult& outcome,
                                          const schema::GroupBackup& group, SimDisk& disk,
                                          Extents& extents) {
   net::BackupRepository restored(restored_store_, kRestoredCluster.text(), keys());
@@ -475,6 +482,7 @@ Result<void> BackupWorkload::add_extents(net::BackupRepository& repository,
                                                              .shard = key,
                                                              .start = Offset(shard.start()),
                                                              .next = Offset(shard.next())};
+    extent.holds_erased = warns_of_erased_records(outcome, extent.group);
     if (tier_ == nullptr) continue;
     TRY_ASSIGN(offloaded, read_restored_tier(disk, restored, extent.group, key));
     extent.offloaded = std::move(offloaded);

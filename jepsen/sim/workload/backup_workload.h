@@ -98,6 +98,7 @@ class BackupWorkload {
   // The offsets that a backup holds, by shard and section number.
   using Extents = std::map<ShardKey, std::map<std::uint32_t, ShardExtent>>;
   [[nodiscard]] Result<void> add_extents(net::BackupRepository& repository,
+                                         const net::BackupResult& outcome,
                                          const schema::GroupBackup& group, SimDisk& disk,
                                          Extents& extents);
   [[nodiscard]] Result<void> check_records(const Extents& extents, SimDisk& disk,
