@@ -247,6 +247,8 @@ Result<std::vector<Entry>> read_restored_tier(SimDisk& disk, net::BackupReposito
   server::TierTable table;
   TRY_ASSIGN(shard, restored_state(disk, group, key, &table));
   if (!shard) return {};
+  // Otherwise no check could see that a bundle still has an erased record.
+  shard->erased = {};
   return read_offloaded(tier, group, table, key, *shard);
 }
 

@@ -95,7 +95,7 @@ struct RestoredShard {
 // it, but without its offloaded records. Returns nothing if the group does not have the shard.
 [[nodiscard]] Result<std::optional<RestoredShard>> read_restored_shard(
     SimDisk& disk, const server::SegmentStoreOptions& limits, GroupId group, ShardKey key);
-// Returns those offloaded records, from the restored cluster's `tier`.
+// Returns those offloaded records as the restored cluster's `tier` stores them, erased or not.
 [[nodiscard]] Result<std::vector<Entry>> read_restored_tier(SimDisk& disk,
                                                             net::BackupRepository& tier,
                                                             GroupId group, ShardKey key);
