@@ -37,6 +37,7 @@
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/group/data/compaction/compactor.h"
+#include "server/group/host/group_files.h"
 #include "server/replica/replica.h"
 #include "storage/columns/column_cache.h"
 #include "storage/format/feature_level.h"
@@ -89,6 +90,20 @@ NodePlan with_options(NodePlan plan, Random random, LifecycleScenario::Options o
   if (!options.tier && random.chance(1, 3)) plan.feature_level = kFirstFeatureLevel;
   if (random.chance(2, 3)) plan.idle_threads = plan.data_groups;
   return plan;
+}
+
+// Returns all batches of a restored section. A backup that has warned may keep erased records, but
+// the restored replica must then hide them (invariant E1).
+Result<std::vector<Entry>> restored_batches(SimDisk& disk,
+                                            const server::SegmentStoreOptions& limits,
+                                            const ShardExtent& section) {
+  TRY_ASSIGN(restored, read_restored_shard(disk, limits, section.group, section.shard));
+  if (!restored) return {};
+  std::vector<Entry> batches = section.offloaded;
+  batches.insert(batches.end(), restored->batches.begin(), restored->batches.end());
+  if (!section.holds_erased) return batches;
+  for (Entry& batch : batches) TRY(erase_records(batch, restored->erased));
+  return batches;
 }
 
 }  // namespace
@@ -590,13 +605,8 @@ Result<void> LifecycleScenario::verify_restored(SimDisk& disk,
                                                 const std::vector<ShardExtent>& sections) const {
   Markers found;
   for (const ShardExtent& section : sections) {
-    TRY_ASSIGN(restored, read_restored_shard(disk, plan_.segments, section.group, section.shard));
-    if (!restored) continue;
-    restored->batches.insert(restored->batches.begin(), section.offloaded.begin(),
-                             section.offloaded.end());
-    for (Entry& batch : restored->batches) {
-      // A backup that warns may keep erased records, but a restore must hide them (invariant E1).
-      if (section.holds_erased) TRY(erase_records(batch, restored->erased));
+    TRY_ASSIGN(batches, restored_batches(disk, plan_.segments, section));
+    for (const Entry& batch : batches) {
       TRY_ASSIGN(reader, BatchReader::open(batch.payload.bytes()));
       while (true) {
         TRY_ASSIGN(record, reader.next());
