@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 4.4)
-project(lignum VERSION 1.1.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
+project(lignum VERSION 1.2.0 LANGUAGES CXX DESCRIPTION "A durable, replicated log system")
 # The version that the programs print. Only the commit of a release lacks the suffix.
-set(LIGNUM_VERSION ${PROJECT_VERSION} CACHE INTERNAL "")
+set(LIGNUM_VERSION ${PROJECT_VERSION}-dev CACHE INTERNAL "")
 
 # The presets use GCC. Those for sanitizers, coverage, lint and cross-compiling use clang.
 if((CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
