@@ -410,10 +410,16 @@ class RequestMemory : public ::testing::Test {
   std::unique_ptr<App> app_;
 };
 
-// Comparing with 8 MiB verifies that allocations are actually counted.
+// Comparing with this size verifies that allocations are actually counted.
 constexpr std::int64_t kCountedMin = 2 * kMiB;
 
-TEST_F(RequestMemory, AppendsAreCharged) { EXPECT_GT(run(appends()), kCountedMin); }
+TEST_F(RequestMemory, AppendsAreCharged) {
+  // A client holds uncharged copies of records while it looks up their stream, and their number
+  // depends on the scheduler (docs/known-issues.md). All appends to a stream use the same client,
+  // so this one completes the lookup.
+  append("sink/records", "a\n");
+  EXPECT_GT(run(appends()), kCountedMin);
+}
 
 TEST_F(RequestMemory, PushesAreCharged) { EXPECT_GT(run(pushes()), kCountedMin); }
 
