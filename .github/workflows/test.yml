@@ -52,8 +52,9 @@ jobs:
           key: test-${{ matrix.system }}-${{ runner.arch }}-${{ github.sha }}
           restore-keys: test-${{ matrix.system }}-${{ runner.arch }}-
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
-      # Ubuntu 24.04 has no clang-22.
-      - run: ./dev setup ${{ startsWith(matrix.system, 'debian') && '--dev' || '' }}
+      # Ubuntu 24.04 has no clang-22. There, each command has only the packages that it installs.
+      - if: startsWith(matrix.system, 'debian')
+        run: ./dev setup --dev
       - run: ./dev demo --fast
       - run: ./dev test --all
       - run: ./dev test-upgrade
