@@ -1,7 +1,9 @@
 """The fixtures and options of all Python tests. They are a thin layer over tests/harness."""
 
 import contextlib
+import os
 import pathlib
+import re
 
 import pytest
 
@@ -21,6 +23,20 @@ def pytest_addoption(parser):
 def programs(pytestconfig):
     """The directory of logd and logctl."""
     return pytestconfig.getoption("programs").resolve()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def local_environment():
+    """Keeps the programs of a test from DNS servers, proxies and the services of a cloud."""
+    with pytest.MonkeyPatch.context() as patch:
+        for name in list(os.environ):
+            if re.fullmatch(r"(?i:\w+_proxy)|AWS_\w+|KUBERNETES_SERVICE_\w+", name):
+                patch.delenv(name)
+        patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+        # glibc then sends no DNS query, but still reads /etc/hosts. The nodes of the golden files
+        # depend on this, because their recorded receivers have names below example.com.
+        patch.setenv("RES_OPTIONS", "attempts:0")
+        yield
 
 
 def new_cluster(programs):

@@ -40,6 +40,11 @@ pytestmark = pytest.mark.needs(*TOOLS)
 needs_hosts = pytest.mark.skipif(bool(CONTEXT), reason="needs control over the hosts")
 
 
+@pytest.fixture(scope="session")
+def local_environment():
+    """Keeps the user's environment, for the download of the tools and for the cluster's DNS."""
+
+
 @pytest.fixture(scope="module")
 def kubernetes(programs):
     if CONTEXT:

@@ -161,5 +161,6 @@ def start_proxied_store(cluster):
         del os.environ[name]
     os.environ.update(AWS_ACCESS_KEY_ID=KEY, AWS_SECRET_ACCESS_KEY=SECRET, no_proxy="*",
                       AWS_ENDPOINT_URL=f"http://127.0.0.1:{proxy.server_port}",
+                      AWS_EC2_METADATA_DISABLED="true",
                       LIGNUM_BACKUP_ENV=str(cluster.directory / "backup.env"))
     return proxy

@@ -19,7 +19,7 @@ def expect(cluster, port, command, code, *texts, **variables):
     """Runs one of our programs as an administrator of the store at `port`. Returns all output."""
     env = {name: None for name in os.environ if name.startswith("AWS_")} | {
         "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "no_proxy": "*",
-        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}", "AWS_EC2_METADATA_DISABLED": "true",
         "LIGNUM_BACKUP_ENV": cluster.directory / "backup.env"}
     done = cluster.run(cluster.programs / command[0], *command[1:], env=env | variables,
                        timeout=280)

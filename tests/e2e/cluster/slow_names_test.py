@@ -36,8 +36,9 @@ def start_waiting(cluster, *command):
 
 
 @pytest.fixture
-def cluster(cluster):
-    """Its nodes and clients run in the namespaces."""
+def cluster(cluster, monkeypatch):
+    """Its nodes and clients run in the namespaces, and query the name server there."""
+    monkeypatch.delenv("RES_OPTIONS")
     (cluster.directory / "hosts").write_text("".join(f"127.0.0.1{n} n{n}\n" for n in (1, 2, 3)))
     holder = start_waiting(cluster, "unshare", "-rnm", "sh", "-ec", SETUP, sys.executable)
     if not holder:
