@@ -10,6 +10,10 @@ from tests.harness.process import find_program, wait_until
 
 # The name is not a path if Chromium is missing, so that missing() reports it.
 CHROMIUM = find_program("chromium", "google-chrome") or "chromium"
+# Chromium calls its vendor in the background, and has its own resolver. The rules also apply to
+# numeric addresses.
+_LOCAL_ONLY = ["--disable-background-networking", "--disable-component-update", "--no-proxy-server",
+               "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*"]
 
 
 class Browser:
@@ -30,7 +34,7 @@ class Browser:
 
         self.process = cluster.spawn(
             CHROMIUM, "--headless", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe",
-            "--window-size=1280,800", f"--user-data-dir={self.profile.name}",
+            "--window-size=1280,800", f"--user-data-dir={self.profile.name}", *_LOCAL_ONLY,
             preexec_fn=connect, pass_fds=(3, 4), stderr=subprocess.DEVNULL)
         cluster.callback(self.close)
         os.close(to_read)
