@@ -327,7 +327,7 @@ class TestPermissions:
             refused(node, 3, "does not exist", "alerts", *words, "mine", login=eve)
         refused(node, 4, "may not read", "alerts", "add", "spy", "secret", login=eve)
         refused(node, 4, "administrator", "alerts", "add", "spy", "*", "--owner", "ada", login=eve)
-        for words in (["add", "r", "--webhook", "http://example.com"], ["rm", "hook", "--yes"],
+        for words in (["add", "r", "--webhook", "http://127.0.0.1:1"], ["rm", "hook", "--yes"],
                       ["test", "hook"]):
             refused(node, 4, "not an administrator", "receivers", *words, login=eve)
         assert node.call("/v1/alerts/-/backtest", {"streams": ["secret"]},
@@ -423,10 +423,11 @@ class TestInternalAddresses:
             ("", 0), family=socket.AF_INET6 if both else socket.AF_INET, dualstack_ipv6=both))
         listener.setblocking(False)
         port = listener.getsockname()[1]
+        # All of these lead to the listener. outbound_test.cc checks the other internal addresses.
         hosts = ["127.0.0.1", "localhost", "LOCALHOST", "a.localhost", "127.1", "127.9.9.9",
                  "2130706433", "0x7f000001", "0177.0.0.1", "0x7f.1", "0", "0.0.0.0",
-                 "example.com@127.0.0.1", "%31%32%37.0.0.1", "169.254.169.254", "10.0.0.1", "[::1]",
-                 "[::]", "[::ffff:127.0.0.1]", "[::ffff:7f00:1]"]
+                 "example.com@127.0.0.1", "%31%32%37.0.0.1", "[::1]", "[::]", "[::ffff:127.0.0.1]",
+                 "[::ffff:7f00:1]"]
         for number, host in enumerate(hosts):
             # Without IPv6, such a URL fails before the check.
             is_checked = both or "[" not in host

@@ -1,4 +1,5 @@
-// Which addresses a node may connect to. tests/e2e/alerts/alerts_test.py tries real URLs.
+// Which addresses a node may connect to. These tests open no socket, so they can name addresses
+// outside this machine. tests/e2e/alerts/alerts_test.py tries the URLs of a local listener.
 
 #include <gtest/gtest.h>
 
@@ -60,6 +61,14 @@ TEST(OutboundPolicyTest, PermitsOnlyPublicAddressesByDefault) {
   for (const char* address :
        {"1.1.1.1", "172.32.0.0", "100.128.0.0", "::ffff:8.8.8.8", "2606:4700::1"}) {
     EXPECT_TRUE(policy.permits(address)) << address;
+  }
+}
+
+TEST(OutboundPolicyTest, ForbidsMetadataAndPrivateAddressesInEitherForm) {
+  const OutboundPolicy policy;
+  for (const char* address : {"169.254.169.254", "::ffff:169.254.169.254", "::ffff:a9fe:a9fe",
+                              "10.0.0.1", "::ffff:10.0.0.1", "::ffff:a00:1"}) {
+    EXPECT_FALSE(policy.permits(address)) << address;
   }
 }
 
