@@ -132,9 +132,13 @@ def test_failed_source_has_no_fallback(aws):
 
 
 def test_container_token_is_not_sent_in_plain_text_to_other_hosts(aws):
-    for url in ("http://192.0.2.1/", "http://127.0.0.1.example/", "http://localhost:1@192.0.2.1/",
-                "file:///x"):
-        aws.ls(DENIED, "loopback", AWS_CONTAINER_CREDENTIALS_FULL_URI=url)
+    # logctl takes these for other hosts, but they lead to the fake server. libcurl resolves the
+    # names below localhost itself.
+    urls = [f"http://{host}:{aws.server_port}/container"
+            for host in ("0.0.0.0", "127.0.0.1.localhost", "localhost:1@0.0.0.0")]
+    for url in *urls, "file:///x":
+        aws.ls(DENIED, "loopback", **aws.container | {"AWS_CONTAINER_CREDENTIALS_FULL_URI": url})
+    assert aws.issued == []
     aws.ls(DENIED, "line break", AWS_CONTAINER_CREDENTIALS_FULL_URI="http://127.0.0.2:1",
            AWS_CONTAINER_AUTHORIZATION_TOKEN="a\r\nHost: b")
 
