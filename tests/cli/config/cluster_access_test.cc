@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "cli/config/device_login.h"
 #include "cli/config/text_file.h"
 #include "net/client/client.h"
 #include "tests/support/temporary_directory.h"
@@ -141,6 +142,12 @@ TEST_F(Access, WarnsAboutKeysReadableByOthers) {
   // This context uses no key from the file.
   words_.context = "test";
   EXPECT_THAT(choose_access(words_, config_)->warning, IsEmpty());
+}
+
+TEST(SsoAddress, RejectsPlainHttpToAnotherHost) {
+  const auto url = parse_sso_address("http://10.0.0.1");
+  ASSERT_FALSE(url);
+  EXPECT_THAT(url.error().message(), HasSubstr("needs https://"));
 }
 
 }  // namespace

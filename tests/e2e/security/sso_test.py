@@ -69,7 +69,7 @@ class TestExpiry:
 class Kubernetes:
     """The issuer of the tokens of service accounts, which a node trusts."""
 
-    ISSUER = "https://kubernetes.default.svc"
+    ISSUER = "https://127.0.0.1:1/kubernetes"
 
     def __init__(self, node):
         self.node, directory = node, node.directory
@@ -414,7 +414,9 @@ class TestPeople:
     def test_device_flow_logs_logctl_in_after_verifying_the_node(self, node, cluster, corp):
         address, logins = f"localhost:{corp.second.http_port}", corp.recorded_logins()
         assert "cannot verify the certificate" in own_logctl(cluster, "login", "--sso", address)[1]
-        assert "needs https://" in own_logctl(cluster, "login", "--sso", "http://10.0.0.1")[1]
+        # 0.0.0.0 is not a loopback address, but reaches this machine.
+        plain = f"http://0.0.0.0:{corp.second.http_port}"
+        assert "needs https://" in own_logctl(cluster, "login", "--sso", plain)[1]
         login = start_logctl(cluster, "login", "--sso", address, "--ca-file", node.ca_file(),
                              "--provider", "corp")
         Person("ben").visit(next(line for line in login.stdout if corp.issuer in line).strip())
