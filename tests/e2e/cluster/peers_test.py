@@ -172,14 +172,15 @@ def test_directory_that_lost_its_identity_does_not_replace_its_node(cluster, nod
 
 
 def test_invalid_settings_are_rejected(cluster):
+    a, b = "127.0.0.1:1", "127.0.0.2:1"
     for flags, message in [
-        (["--peers", "a:1,b:1", "--token-file", "t"], "does not contain this node's address"),
+        (["--peers", f"{a},{b}", "--token-file", "t"], "does not contain this node's address"),
         (["--peers", "127.0.0.1:7400"], "requires --token-file"),
-        (["--peers", "a:1", "--join", "b:1"], "cannot be combined with --join"),
-        (["--peers", "a:1,b:1,a:1"], "'a:1' is repeated"),
-        (["--peers", "a:1,,b:1"], "'' is not an address"),
+        (["--peers", a, "--join", b], "cannot be combined with --join"),
+        (["--peers", f"{a},{b},{a}"], f"'{a}' is repeated"),
+        (["--peers", f"{a},,{b}"], "'' is not an address"),
         (["--peers", ""], "the list is empty"),
-        (["--peers", "a:0"], "needs a fixed port"),
+        (["--peers", "127.0.0.1:0"], "needs a fixed port"),
     ]:
         done = cluster.run(cluster.programs / "logd", "--data", cluster.directory / "data", *flags)
         assert done.returncode == 2, flags

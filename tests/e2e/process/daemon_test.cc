@@ -329,9 +329,9 @@ TEST(Daemon, StopsInTimeWhenMainThreadHangs) {
 }
 
 TEST(Daemon, LogsWhyJoinIsWaiting) {
-  // Port 1 has no listener.
+  // The resolver rejects an empty label without sending a query. Port 1 has no listener.
   for (const auto& [member, reason] :
-       {std::pair("nosuchhost.invalid:7400", "cannot resolve the host name"),
+       {std::pair("no..such.host:7400", "cannot resolve the host name"),
         std::pair("127.0.0.1:1", "127.0.0.1:1: Connection refused")}) {
     const TemporaryDirectory here;
     std::vector<std::string> command = with_stderr("&1");
@@ -356,9 +356,9 @@ TEST(Daemon, LogsHttpAddress) {
 
 TEST(Daemon, DoesNotJoinItself) {
   const auto result =
-      logd({"--listen", "127.0.0.1:0", "--advertise", "a:7400", "--join", "a:7400"});
+      logd({"--listen", "127.0.0.1:0", "--advertise", "localhost:1", "--join", "localhost:1"});
   EXPECT_EQ(result.exit_code, kUsage);
-  EXPECT_THAT(result.err, HasSubstr("--join names this node itself (a:7400)"));
+  EXPECT_THAT(result.err, HasSubstr("--join names this node itself (localhost:1)"));
 }
 
 TEST(Daemon, ExitsImmediatelyOnSecondSignal) {

@@ -94,7 +94,7 @@ def test_wait_retries_until_success_or_the_deadline(programs, cluster):
 
 
 def test_invalid_arguments_are_usage_errors(programs):
-    for words in ["ftp://node"], ["https://ben:secret@node"], ["--wait", "soon"]:
+    for words in ["ftp://127.0.0.1:1"], ["https://ben:secret@127.0.0.1:1"], ["--wait", "soon"]:
         done = ready(programs, *words)
         assert done.returncode == 2, words
         assert "secret" not in done.stderr
