@@ -34,7 +34,7 @@ class Inventory:
                         "--config=max.compaction.lag.ms=100",
                         "streams create counted",
                         "read app -n 700 --group billing",
-                        "receivers add pager --webhook https://pager.example.com/hook",
+                        "receivers add pager --webhook https://127.0.0.1:1/hook",
                         "alerts add quiet app level:error --above 1000000 --notify pager "
                         "--label a=b --owner shop",
                         "alerts add firing app secret --window 1h --every 1s",

@@ -111,8 +111,7 @@ def add_access(cluster):
                    "--max-shards", "9")
     cluster.logctl("users", "keys", "add", "shop")
     cluster.logctl("users", "keys", "rm", "shop", "1", "--yes")
-    cluster.logctl("sso", "add", "corp", "--issuer", "https://id.example.com", "--audience",
-                   "lignum")
+    cluster.logctl("sso", "add", "corp", "--issuer", "https://127.0.0.1:1", "--audience", "lignum")
     cluster.logctl("roles", "add", "developers", "--read", "app", "--match", "corp:groups=dev")
 
 
@@ -189,7 +188,7 @@ def add_documents(cluster, phase):
 
 def add_rules(cluster, phase):
     receiver = f"chat-{phase}"
-    cluster.logctl("receivers", "add", receiver, "--slack", "https://chat.example.com/hook")
+    cluster.logctl("receivers", "add", receiver, "--slack", "https://127.0.0.1:1/chat")
     cluster.logctl("receivers", "restrict", receiver, "--to", "shop")
     cluster.logctl("alerts", "restrict", "--to", f"shop,staff-{phase}")
     cluster.logctl("alerts", "add", f"computed-{phase}", "app",
@@ -235,7 +234,7 @@ def add_rule_states(cluster):
 
 def add_single_sign_on(cluster, phase):
     """Logs a user in with two tokens, and leaves a third that is older and claims more roles."""
-    issuer = f"https://{phase}.example.com"
+    issuer = f"https://127.0.0.1:1/{phase}"
     with tempfile.TemporaryDirectory() as temporary:
         key = SigningKey(pathlib.Path(temporary), "key")
         keys, secret = key.file.with_name("keys.json"), key.file.with_name("secret")
@@ -397,7 +396,7 @@ def add_clients(cluster):
     """Leaves consumers, a producer, agents, an alert and documents. Returns the producer's ID."""
     cluster.logctl("read", "app", "-n", "700", "--group", "billing")
     cluster.logctl("consumers", "seek", "archive", "moved/0", "--from", "41")
-    cluster.logctl("receivers", "add", "pager", "--webhook", "https://pager.example.com/hook")
+    cluster.logctl("receivers", "add", "pager", "--webhook", "https://127.0.0.1:1/hook")
     cluster.logctl("alerts", "add", "errors", "app", "level:error", "--above", "1000000", "--for",
                    "10m", "--notify", "pager", "--label", "team=shop", "--owner", "shop")
     cluster.logctl("policies", "add", "k8s-*", "--shards", "2", "--retention", "30d", "--evict",

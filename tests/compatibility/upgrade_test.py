@@ -329,7 +329,7 @@ class Upgrade:
         before = self.cluster.logctl("export", programs=self.new)
         files = ("streams: [{name: kinds, retention: 1d}]\n"
                  "users: [{name: ada, permissions: [{permission: admin}], max_shards: 999}]\n"
-                 "receivers: [{name: hook, kind: slack, url: 'https://example.com'}]\n"
+                 "receivers: [{name: hook, kind: slack, url: 'https://127.0.0.1:1'}]\n"
                  "alerts: [{name: dry, owner: ada, streams: [kinds]}]")
         for node, command in itertools.product(self.cluster.nodes,
                                                ("apply -f -", "streams set k* --retention 1d")):

@@ -69,7 +69,7 @@ def stage(node):
     for (stream, lines), host in zip(incident_logs().items(), ("web1", "app1", "db1")):
         node.logctl("append", stream, "--create", "--multiline", "auto", "-F", f"host={host}",
                     stdin="\n".join(lines), env={"TZ": "UTC"})
-    node.logctl("receivers", "add", "oncall", "--webhook", "https://example.com/oncall")
+    node.logctl("receivers", "add", "oncall", "--webhook", "https://127.0.0.1:1/oncall")
 
 
 def investigate(page, output):
