@@ -11,9 +11,10 @@ from tests.harness.process import find_program, wait_until
 # The name is not a path if Chromium is missing, so that missing() reports it.
 CHROMIUM = find_program("chromium", "google-chrome") or "chromium"
 # Chromium calls its vendor in the background, and has its own resolver. The rules also apply to
-# numeric addresses.
+# numeric addresses. They lead to a closed port, because after a failed lookup Chromium would probe
+# public DNS servers.
 _LOCAL_ONLY = ["--disable-background-networking", "--disable-component-update", "--no-proxy-server",
-               "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*"]
+               "--host-resolver-rules=MAP * 127.0.0.1:1, EXCLUDE localhost, EXCLUDE 127.*"]
 
 
 class Browser:
