@@ -23,14 +23,17 @@ def wait_until(condition, what=None, seconds=60):
     returns one, or else with the source of the condition. Exceptions of the condition propagate.
     """
     __tracebackhide__ = True
-    deadline, pause = time.monotonic() + seconds, 0.01
+    began = called = time.monotonic()
     while not (result := condition()):
-        if time.monotonic() > deadline:
+        now = time.monotonic()
+        if now - began > seconds:
             what = what() if callable(what) else what or _source_of(condition)
             raise AssertionError(f"timed out after {seconds} s: {what} (last result: {result!r})")
-        time.sleep(pause)
-        # Many conditions start a process, so frequent polls would slow down the other tests.
-        pause = min(2 * pause, 0.1)
+        # A condition that starts a process is called less often than one that reads a file, so that
+        # it leaves the CPU to the other tests. In both cases, a short wait ends promptly.
+        pause_max = min(max(8 * (now - called), 0.03), 0.25)
+        time.sleep(min(0.005 + (now - began) / 2, pause_max))
+        called = time.monotonic()
     return result
 
 
