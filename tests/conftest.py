@@ -13,6 +13,11 @@ from tests.harness import ROOT, SKIPPED, Cluster, missing
 pytest.register_assert_rewrite("tests.bench", "tests.compatibility", "tests.deploy", "tests.e2e",
                                "tests.server")
 
+MEMORY = pathlib.Path("/dev/shm")
+MEMORY_BYTES_MIN = 4 << 30
+# These measure the disk, run containers, or follow files, whose inodes tmpfs would never reuse.
+ON_DISK = "tests/bench", "tests/deploy", "tests/e2e/agent"
+
 
 def pytest_addoption(parser):
     parser.addoption("--programs", type=pathlib.Path, default=ROOT / "build/dev/bin",
@@ -59,8 +64,25 @@ def node(cluster):
     return cluster.start_node()
 
 
+def parent_directory(test_file):
+    """Returns where the clusters of a test keep their files, or None for the usual place.
+
+    A node spends most of its start in flushes, which take even longer beside a build. Killing a
+    process has the same effect with and without them, so the files are in memory if there is room.
+    """
+    if "TMPDIR" in os.environ or any(test_file.is_relative_to(ROOT / each) for each in ON_DISK):
+        return None
+    if not os.access(MEMORY, os.W_OK):
+        return None
+    status = os.statvfs(MEMORY)
+    has_room = status.f_bavail * status.f_frsize >= MEMORY_BYTES_MIN
+    # Some tests write scripts and libraries.
+    return MEMORY if has_room and not status.f_flag & os.ST_NOEXEC else None
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    Cluster.parent = parent_directory(item.path.resolve())
     for marker in item.iter_markers("needs"):
         if reason := missing(*marker.args):
             pytest.skip(reason)

@@ -256,12 +256,14 @@ class Cluster(_Client, contextlib.ExitStack):
     # A prefix of the commands of logd and logctl.
     wrapper = ()
     start_seconds = 60
+    # The default of the argument `parent`. None stands for the system's temporary directory.
+    parent = None
 
     def __init__(self, programs, flags=(), *, parent=None, directory=None):
         super().__init__()
         self.cluster, self.programs, self.flags = self, pathlib.Path(programs).resolve(), flags
         self.directory = pathlib.Path(directory or self.enter_context(
-            tempfile.TemporaryDirectory(prefix="lignum-", dir=parent))).resolve()
+            tempfile.TemporaryDirectory(prefix="lignum-", dir=parent or self.parent))).resolve()
         self.nodes, self.admin, self._token, self._logs = [], None, None, {}
         self._numbers = itertools.count(1)
         self._watchdog = self.enter_context(

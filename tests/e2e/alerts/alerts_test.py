@@ -139,12 +139,13 @@ groups:
         assert node.logctl_json("alerts", "describe",
                                 "Oops-2")[0]["labels"] == {"alertname": "Oops"}
 
-    def test_import_replaces_only_rules_from_the_same_file_and_group(self, node, cluster):
+    def test_import_replaces_only_rules_from_the_same_file_and_group(self, node, tmp_path):
+        # logctl resolves the links in any path below /dev, where a cluster may have its directory.
         def expr(app):
             return f'sum(rate({{app="{app}"}}[5m])) > 1'
 
         def write(team, app, group="default", name="HighRate"):
-            path = cluster.directory / team / "rules.yml"
+            path = tmp_path / team / "rules.yml"
             path.parent.mkdir(exist_ok=True)
             path.write_text(json.dumps({"groups": [{"name": group, "rules": [
                 {"alert": name, "expr": expr(app), "for": "60s"},
@@ -166,7 +167,7 @@ groups:
         assert stored() == expr("billing")
 
         # A symbolic link identifies the file, whatever its target is.
-        link = cluster.directory / "current"
+        link = tmp_path / "current"
         for release in "v1", "v2":
             link.unlink(missing_ok=True)
             link.symlink_to(write(release, release, name="Linked").parent)
