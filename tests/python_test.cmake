@@ -35,7 +35,8 @@ function(lignum_python_test name)
     list(TRANSFORM tests PREPEND Test REGEX "^[A-Z]")
     list(TRANSFORM tests PREPEND ${file}::)
   endif()
-  set(command -m pytest --programs=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${tests} ${ARG_ARGS})
+  set(command -m pytest -p tests.startup -p no:debugging -p no:unittest
+    --programs=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${tests} ${ARG_ARGS})
 
   # The environment is part of the command, because `./dev stress` runs the commands itself. Other
   # plugins of pytest that happen to be installed would only slow down its start.
