@@ -10,6 +10,9 @@ set(PYTHON3 ${PROJECT_SOURCE_DIR}/build/venv/bin/python)
 # SELECT runs only some of its tests: `Rules` stands for the class TestRules, and `order` for the
 # function test_order. EACH registers each of them separately, and replaces the % in NAME with it:
 # `alerts_% EACH Rules Quotas` gives alerts_Rules and alerts_Quotas, from alerts_test.py.
+#
+# If some tests of a file have @pytest.mark.slow, NAME leaves them out, and NAME.slow runs them
+# with the label slow. This does not apply with SELECT or EACH, or if LABELS has slow already.
 function(lignum_python_test name)
   cmake_parse_arguments(ARG "" "FILE;TIMEOUT" "SELECT;EACH;ARGS;LABELS;ENVIRONMENT" ${ARGN})
   if(NOT ARG_FILE)
@@ -29,6 +32,14 @@ function(lignum_python_test name)
   endif()
 
   set(file ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_FILE})
+  file(STRINGS ${file} markers REGEX "@pytest\\.mark\\.slow$")
+  if(markers AND NOT ARG_SELECT AND NOT "slow" IN_LIST ARG_LABELS)
+    # NAME.slow would fail once the last marker is removed.
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+    lignum_python_test(${name}.slow FILE ${ARG_FILE} ARGS ${ARG_ARGS} -m slow
+      LABELS ${ARG_LABELS} slow TIMEOUT ${ARG_TIMEOUT} ENVIRONMENT ${ARG_ENVIRONMENT})
+    list(APPEND ARG_ARGS -m "not slow")
+  endif()
   set(tests ${file})
   if(ARG_SELECT)
     list(TRANSFORM ARG_SELECT REPLACE "^(.+)$" "test_\\1" REGEX "^[a-z]" OUTPUT_VARIABLE tests)

@@ -162,6 +162,7 @@ def test_plain_backup_is_restored(golden):
     golden.check_backup("plain")
 
 
+@pytest.mark.slow
 @every_archive
 def test_encrypted_backup_is_restored(golden):
     golden.check_backup("encrypted", encrypted=True)
@@ -194,6 +195,7 @@ def test_cluster_recovers_and_continues(golden):
     assert golden.verify_nodes() - {"orphan"} == set()
 
 
+@pytest.mark.slow
 @since_1_0
 def test_state_is_rebuilt_from_snapshot_files(golden):
     for checkpoints in golden.directory.glob("node?/data/state"):

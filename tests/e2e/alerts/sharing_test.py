@@ -178,6 +178,7 @@ class TestTeam:
         wait_until(lambda: status_of(node, "ledger")["state"] == "ok", "the label filter works")
         node.logctl("alerts", "rm", "ledger", "--yes")
 
+    @pytest.mark.slow
     def test_transferred_rule_equals_one_that_its_new_owner_has_created(self, node, cluster,
                                                                         receiver):
         old_key = node.add_user("giver").key

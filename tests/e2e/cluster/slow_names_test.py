@@ -61,6 +61,7 @@ def test_client_skips_a_silent_address_of_a_name(cluster):
     cluster.logctl("-e", "all:7400", "append", "app", stdin="line\n", env={"RESOLV_MULTI": "on"})
 
 
+@pytest.mark.slow
 def test_nothing_waits_for_the_name_of_a_dead_node(cluster):
     flags = "--groups", "1", "--peers", ENDPOINTS, "--token-file", cluster.new_token()
     nodes = [cluster.add_node(*flags, "--advertise", f"n{n}:7400", host=f"127.0.0.1{n}", port=7400,

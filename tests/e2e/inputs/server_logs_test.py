@@ -87,6 +87,7 @@ def store(node, stream, lines, tz="UTC"):
             for record in records]
 
 
+@pytest.mark.slow
 def test_generated_requests_agree_in_all_layouts_and_in_column_files(node):
     rng = random.Random(1)
     cases = []

@@ -145,6 +145,7 @@ def test_guide_gives_its_output(node):
     apply(node, anchors)
 
 
+@pytest.mark.slow
 def test_export_recreates_random_configurations(cluster, node):
     rng = random.Random(1)
     for number in range(16):
@@ -171,6 +172,7 @@ def run_until_reply(node, proxy, count, *words):
     return process.returncode < 0, replies
 
 
+@pytest.mark.slow
 def test_run_continues_after_a_kill_at_any_request(node, proxy):
     results, remainders = set(), set()
     # The requests of a dry run come first. They change nothing, so most of them are skipped.
@@ -351,6 +353,7 @@ def test_new_masks_come_first_and_drop_rules_last(node):
     assert re.findall(r"ingest rule (\w+)", output) == ["new", "narrowed", "probes"]
 
 
+@pytest.mark.slow
 def test_no_change_without_the_flag_stores_a_secret_that_was_hidden(node):
     rng, flags = random.Random(4), ("--set", "masks", "--prune", "--yes")
     streams = ["hid-a", "hid-b"]

@@ -82,6 +82,7 @@ def test_node_follows_the_setting_without_a_restart(node):
     wait_until(lambda: limit_of(node) is None, "the node has no limit")
 
 
+@pytest.mark.slow
 def test_appends_are_not_paced_once_the_limit_is_off(cluster):
     node = cluster.add_node("--groups", "1", "--token-file", cluster.new_token())
     node.wrapper = ["unshare", "--mount", "sh", "-c",
@@ -100,6 +101,7 @@ def test_appends_are_not_paced_once_the_limit_is_off(cluster):
                     stdin="".join(os.urandom(5000).hex() + "\n" for _ in range(2000)))
 
 
+@pytest.mark.slow
 def test_node_ignores_the_default_of_the_cluster(cluster):
     node = cluster.start_node("--groups", "2", "--limits-disk", "off")
     node.logctl("settings", "set", "limits.disk_default", "50%")

@@ -42,6 +42,7 @@ class TestClone:
         shutil.copytree(original.data, clone.data)
         return clone.start()
 
+    @pytest.mark.slow
     def test_refused_copy_says_so_although_the_backups_are_recent(self, store, original, clone):
         back_up(clone, store)
         original.flags += ("--backup-interval", "3s")
@@ -49,6 +50,7 @@ class TestClone:
         wait_until(lambda: back_up(clone, store) is not None
                    and REFUSAL in original.run_logctl("status").stdout)
 
+    @pytest.mark.slow
     def test_clone_on_another_host_is_refused_while_the_original_is_silent(self, store, original,
                                                                            clone):
         clone.stop()
@@ -127,10 +129,12 @@ def check_forgotten_stream(cluster, store, interrupted=False):
     assert re.search(r"deleted \d+ old backup", survivor.run_logctl(*expire).stderr)
 
 
+@pytest.mark.slow
 def test_backups_of_a_forgotten_stream_do_not_expire(cluster, store):
     check_forgotten_stream(cluster, store)
 
 
+@pytest.mark.slow
 def test_objects_of_an_interrupted_backup_do_not_expire(cluster, store):
     check_forgotten_stream(cluster, store, interrupted=True)
 
@@ -188,6 +192,7 @@ def restart_with(node, retention):
     node.start()
 
 
+@pytest.mark.slow
 class TestDifferingRetention:
     @pytest.fixture
     def kept(self, cluster, store):

@@ -46,6 +46,7 @@ class TestPublishing:
         node.logctl("backups", "create", copy)
         node.logctl("backups", "verify", copy)
 
+    @pytest.mark.slow
     def test_survivor_of_a_lost_quorum_publishes_its_own_history(self, cluster, node, store):
         first, _, survivor = cluster.nodes
         offload(node, store)
@@ -71,6 +72,7 @@ class TestPublishing:
         offload(survivor, store)
         assert survivor.logctl("read", "app", "-o", "raw") == LINES + "kept\n"
 
+    @pytest.mark.slow
     def test_loss_needs_a_confirmation_and_is_audited(self, node, store):
         node.add_user("ada", "--admin")
         offload(node, store)
@@ -85,6 +87,7 @@ class TestPublishing:
         wait_until(lambda: "gave up 100 lost records" in node.logctl("audit", "-o", "json"))
 
 
+@pytest.mark.slow
 def test_pages_belong_together_although_the_metadata_changes(cluster):
     read_group, more, applied = 32, 2, 3
     node = cluster.start_node("--groups", "1")
@@ -145,6 +148,7 @@ def wait_until_closed(node, stream):
     wait_until(lambda: "delete it again" in node.run_logctl(*read).stderr)
 
 
+@pytest.mark.slow
 def test_shards_stay_closed_and_backups_remain_usable(cluster, store):
     earlier = cluster.directory / "earlier"
     node = cluster.start_node("--backup-url", store, "--groups", "2")

@@ -37,6 +37,7 @@ def test_chart_fails_and_lag_stays_known(node, store):
     assert "cannot read offloaded records" in reply.text
 
 
+@pytest.mark.slow
 def test_reader_does_not_see_the_messages_of_the_store(node, store):
     node.add_user("ada", "--admin")
     eve = node.add_user("eve", "--read", "app")
@@ -57,6 +58,7 @@ def test_reader_does_not_see_the_messages_of_the_store(node, store):
     assert str(store) not in reply.text
 
 
+@pytest.mark.slow
 def test_error_names_the_store(node, store):
     def group():
         return node.logctl_json("streams", "describe", "app")[0]["shards"][0]["group"]

@@ -217,6 +217,7 @@ def compare(stores, streams, request):
     return functools.partial(ask_everywhere, stores, streams, request.node.name)
 
 
+@pytest.mark.slow
 def test_fields_lines_and_parsed_lines_answer_the_same(compare):
     compare([Questions.ask_by_name], ["fields", "json", "parsed"])
 
@@ -233,20 +234,24 @@ def test_filters_agree_with_the_oracle(compare):
     compare([Questions.ask_filter])
 
 
+@pytest.mark.slow
 def test_stages_agree_with_the_oracle(compare):
     compare([Questions.ask_stats] * 2
             + [Questions.ask_sort, Questions.ask_newest, Questions.ask_extract])
 
 
+@pytest.mark.slow
 def test_logql_agrees_with_the_oracle(compare):
     compare([LogqlQuestions.ask_lines, LogqlQuestions.ask_metric])
 
 
+@pytest.mark.slow
 def test_any_stages_answer_the_same_in_every_store(compare):
     compare([Questions.ask_any_pipeline] * 2 + [LogqlQuestions.ask_any_logql])
 
 
 # This test comes last, because erasing turns off some of the fast paths.
+@pytest.mark.slow
 def test_with_erased_records_answers_agree_with_the_oracle(compare, stores, streams):
     for records in streams.values():
         records[:] = [record for record in records

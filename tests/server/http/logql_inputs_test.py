@@ -133,6 +133,7 @@ def check_label_in_every_form(node, loki, name, lines, label, values):
         assert answer(loki, query) == {((label, value),): 3 for value in values}
 
 
+@pytest.mark.slow
 def test_json_line_answers_the_same_from_every_input(node, loki, rng):
     lines = [json.dumps(generate_members(rng, True), separators=(",", ":")) for _ in range(100)]
     text = "".join(line + "\n" for line in lines)
@@ -164,6 +165,7 @@ def test_logfmt_line_answers_the_same_after_a_rule(node, loki, rng):
     check_same_answers(node, loki, rng, "logfmt", "pairs", ["pairs-rule"])
 
 
+@pytest.mark.slow
 def test_message_that_is_an_object_has_labels(node, loki):
     check_label_in_every_form(node, loki, "object", ['{"message":{"status":404}}'],
                               "message_status", ["404"])
@@ -175,6 +177,7 @@ def test_label_does_not_hide_the_members_of_an_object(node, loki):
     assert node.logctl("count", "shadow*", "env.name=prod", "env=outer") == "3\n"
 
 
+@pytest.mark.slow
 def test_wrapped_line_has_its_level(node, loki):
     inner = {"error": "ERROR failed", "warn": '{"level":40,"pid":7,"hostname":"a"}',
              "debug": "level=debug msg=a", "unknown": "no error"}
