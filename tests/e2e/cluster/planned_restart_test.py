@@ -77,8 +77,12 @@ class TestOneNode:
         tail.request("GET", RECORDS + "?follow=true&last=1")
         followed = tail.getresponse()
         append = node.cluster.enter_context(socket.create_connection((node.host, 7402), 30))
-        head = f"POST {RECORDS} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n\r\n"
-        append.sendall(head.encode() + b"sec")
+        append.sendall(f"POST {RECORDS} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 6\r\n"
+                       "Expect: 100-continue\r\n\r\n".encode())
+        # Until the node has read the headers, it would close the connection as an idle one.
+        interim = b"HTTP/1.1 100 Continue\r\n\r\n"
+        assert append.recv(len(interim)) == interim
+        append.sendall(b"sec")
         node.process.terminate()
         assert idle.sock.recv(1) == b""
         pytest.raises(http.client.IncompleteRead, followed.read)
