@@ -2,8 +2,10 @@
 
 #include <array>
 #include <cstddef>
+#include <expected>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace lignum {
 
@@ -48,6 +50,17 @@ constexpr std::array<std::string_view, 33> kNames = {"none",
 std::string_view errc_name(Errc code) {
   const auto number = static_cast<std::size_t>(code);
   return number < kNames.size() ? kNames.at(number) : std::string_view("unknown-code");
+}
+
+Error::Error(Errc code, std::string message) : code_(code), message_(std::move(message)) {}
+Error::Error(const Error& other) = default;
+Error::Error(Error&& other) noexcept = default;
+Error& Error::operator=(const Error& other) = default;
+Error& Error::operator=(Error&& other) noexcept = default;
+Error::~Error() = default;
+
+std::unexpected<Error> fail(Errc code, std::string message) {
+  return std::unexpected<Error>(std::in_place, code, std::move(message));
 }
 
 bool Error::may_retry() const {

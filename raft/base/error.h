@@ -58,7 +58,13 @@ inline constexpr Errc kErrcLast = Errc::kConflict;
 // A code and a short message that says what failed, where, and what to do next.
 class [[nodiscard]] Error {
  public:
-  Error(Errc code, std::string message) : code_(code), message_(std::move(message)) {}
+  // These are not inline, because every Result and every TRY would repeat the code of std::string.
+  Error(Errc code, std::string message);
+  Error(const Error& other);
+  Error(Error&& other) noexcept;
+  Error& operator=(const Error& other);
+  Error& operator=(Error&& other) noexcept;
+  ~Error();
 
   [[nodiscard]] Errc code() const { return code_; }
   [[nodiscard]] const std::string& message() const { return message_; }
@@ -83,9 +89,7 @@ template <class T>
 using Result = std::expected<T, Error>;
 
 // return fail(Errc::kNotFound, "...");
-[[nodiscard]] inline std::unexpected<Error> fail(Errc code, std::string message) {
-  return std::unexpected<Error>(std::in_place, code, std::move(message));
-}
+[[nodiscard]] std::unexpected<Error> fail(Errc code, std::string message);
 
 }  // namespace lignum
 
