@@ -22,9 +22,8 @@ namespace lignum::logql {
 
 namespace {
 
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'; }
-bool in_name(char c) { return is_letter(c) || is_digit(c) || c == '.' || c == '-' || c == ':'; }
+bool is_name_start(char c) { return is_letter(c) || c == '_'; }
+bool in_name(char c) { return is_name_start(c) || is_digit(c) || c == '.' || c == '-' || c == ':'; }
 
 }  // namespace
 
@@ -64,7 +63,7 @@ bool LogqlLexer::take_word(std::string_view word) {
   if (!std::ranges::equal(text_.substr(at_, word.size()), word, {}, ascii_lower)) return false;
   std::string_view rest = text_.substr(at_ + word.size());
   // A hyphen continues a name in json-id, but not in offset-5m.
-  if (rest.size() > 1 && rest.front() == '-' && !is_letter(rest[1])) rest = {};
+  if (rest.size() > 1 && rest.front() == '-' && !is_name_start(rest[1])) rest = {};
   if (!rest.empty() && in_name(rest.front())) return false;
   at_ += word.size();
   return true;
@@ -78,7 +77,7 @@ std::string_view LogqlLexer::take_one(std::initializer_list<std::string_view> sy
 }
 
 std::optional<std::string_view> LogqlLexer::take_name() {
-  if (at_end() || !is_letter(text_[at_])) return std::nullopt;
+  if (at_end() || !is_name_start(text_[at_])) return std::nullopt;
   const std::size_t begin = at_;
   while (at_ < text_.size() && in_name(text_[at_])) ++at_;
   return text_.substr(begin, at_ - begin);
@@ -151,7 +150,7 @@ std::string_view LogqlLexer::take_number() {
     const char c = text_[at_];
     const bool signs_exponent = (c == '-' || c == '+') && ascii_lower(text_[at_ - 1]) == 'e';
     const bool is_ascii = static_cast<unsigned char>(c) < 0x80U;
-    if (!is_digit(c) && !is_letter(c) && c != '.' && is_ascii && !signs_exponent) break;
+    if (!is_digit(c) && !is_name_start(c) && c != '.' && is_ascii && !signs_exponent) break;
   }
   return text_.substr(begin, at_ - begin);
 }

@@ -21,6 +21,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record.h"
 #include "storage/format/record_fields.h"
+#include "storage/text/encoding.h"
 #include "storage/text/short_bytes.h"
 
 namespace lignum::columns {

@@ -6,6 +6,8 @@
 #include <optional>
 #include <string_view>
 
+#include "storage/text/encoding.h"
+
 namespace lignum::columns {
 
 namespace {

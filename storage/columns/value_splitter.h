@@ -16,6 +16,8 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/text/encoding.h"
+
 namespace lignum::columns {
 
 // Identifies the rules of this file and of json_splitter.h. Rebuilding records does not depend on
@@ -45,8 +47,6 @@ inline constexpr std::size_t kUuidBytes = 36;
 inline constexpr std::size_t kTemplateBytesMax = std::size_t{16} << 10;
 inline constexpr std::size_t kTemplateVariablesMax = 512;
 
-[[nodiscard]] constexpr bool is_digit(char c) { return c >= '0' && c <= '9'; }
-[[nodiscard]] constexpr bool is_letter(char c) { return (c | 0x20) >= 'a' && (c | 0x20) <= 'z'; }
 [[nodiscard]] constexpr bool is_alphanumeric(char c) { return is_digit(c) || is_letter(c); }
 [[nodiscard]] constexpr bool is_hex_digit(char c) { return is_digit(c) || (c >= 'a' && c <= 'f'); }
 [[nodiscard]] constexpr bool is_placeholder(char c) {

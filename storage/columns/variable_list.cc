@@ -19,6 +19,7 @@
 #include "storage/columns/part_codec.h"
 #include "storage/columns/string_table.h"
 #include "storage/columns/value_splitter.h"
+#include "storage/text/encoding.h"
 #include "storage/text/short_bytes.h"
 
 namespace lignum::columns {

@@ -62,8 +62,6 @@ constexpr std::array<Word, 35> kWords = {{
     {"f", Level::kFatal},
 }};
 
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
 // Go's slog writes INFO+2, OpenTelemetry ERROR3, PostgreSQL DEBUG1 and MongoDB D2 for levels in
 // between.
 std::string_view without_step(std::string_view word) {
@@ -124,9 +122,6 @@ std::optional<Level> level_from_number(int number, LevelScale scale) {
 }
 
 namespace {
-
-bool is_capital(char c) { return c >= 'A' && c <= 'Z'; }
-bool is_letter(char c) { return is_capital(c) || (c >= 'a' && c <= 'z'); }
 
 bool is_one_of(std::string_view word, std::span<const std::string_view> words) {
   return std::ranges::find(words, word) != words.end();

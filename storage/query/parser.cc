@@ -20,13 +20,12 @@
 #include "storage/query/lexer.h"
 #include "storage/query/phrase.h"
 #include "storage/query/query.h"
+#include "storage/text/encoding.h"
 #include "storage/text/measure.h"
 
 namespace lignum::query {
 
 namespace {
-
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 Node joined(Node::Kind kind, std::vector<Node> parts) {
   if (parts.size() == 1) return std::move(parts.front());

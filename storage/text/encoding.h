@@ -1,6 +1,6 @@
 #pragma once
 
-// Base64, hexadecimal and JSON string encodings, integers, and ASCII case and white space helpers.
+// Base64, hexadecimal and JSON string encodings, integers, and helpers for ASCII characters.
 // None of them depends on the locale.
 
 #include <algorithm>
@@ -52,6 +52,9 @@ enum class JsonStyle : std::uint8_t {
 void append_json(std::string_view text, std::string& out, JsonStyle style = JsonStyle::kData);
 // Appends the JSON escape sequence for an ASCII character.
 void append_json_escape(char character, std::string& out, JsonStyle style);
+
+[[nodiscard]] constexpr bool is_digit(char c) { return c >= '0' && c <= '9'; }
+[[nodiscard]] constexpr bool is_letter(char c) { return (c | 0x20) >= 'a' && (c | 0x20) <= 'z'; }
 
 // These map A-Z to a-z and leave all other bytes unchanged.
 [[nodiscard]] constexpr char ascii_lower(char c) {

@@ -72,9 +72,6 @@ constexpr auto kZones = std::to_array<ZoneName>({
 constexpr auto kWordZones =
     std::to_array<std::string_view>({"ADT", "AST", "CAT", "EAT", "MET", "SST", "WIT"});
 
-bool is_digit(char c) { return c >= '0' && c <= '9'; }
-bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
-
 // Reads one format from the front of a text.
 class Scanner {
  public:

@@ -29,6 +29,7 @@
 #include "storage/query/loki_field_names.h"
 #include "storage/query/matching.h"
 #include "storage/query/member_labels.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::columns {
 

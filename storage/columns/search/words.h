@@ -11,6 +11,7 @@
 #include "storage/columns/value_splitter.h"
 #include "storage/query/phrase.h"
 #include "storage/query/unicode.h"
+#include "storage/text/encoding.h"
 
 namespace lignum::columns {
 
