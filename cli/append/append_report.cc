@@ -257,7 +257,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kWatchEvery{250};
 // Shorter interruptions, such as a change of leader, are not reported.
-constexpr std::chrono::seconds kTimeout{2};
+constexpr std::chrono::seconds kReportedWaitMin{2};
 
 }  // namespace
 
@@ -304,7 +304,7 @@ void OutageMonitor::look(std::chrono::steady_clock::time_point now) {
     quiet_since_ = now;
     return;
   }
-  if (waiting_ || now - quiet_since_ < kTimeout) return;
+  if (waiting_ || now - quiet_since_ < kReportedWaitMin) return;
   if (const auto append_error = client_.append_error()) {
     waiting_ = true;
     notify_(fmt::format("append is waiting: {}", append_error->message()));

@@ -401,7 +401,7 @@ std::string blanks_in(std::string_view text) {
   return blanks;
 }
 
-bool is_blank(std::string_view text) { return blanks_in(text).size() == text.size(); }
+bool has_only_blanks(std::string_view text) { return blanks_in(text).size() == text.size(); }
 
 // True if the condition requires nothing but white space of a value.
 bool matches_blank(const query::Condition& condition) {
@@ -413,7 +413,8 @@ bool matches_blank(const query::Condition& condition) {
            condition.holds(blanks_in(regex->pattern()));
   }
   const std::vector<query::Fragment> fragments = condition.fragments();
-  return !fragments.empty() && std::ranges::all_of(fragments, is_blank, &query::Fragment::text);
+  return !fragments.empty() &&
+         std::ranges::all_of(fragments, has_only_blanks, &query::Fragment::text);
 }
 
 // True if any part of the query is empty. The other parts do not make up for it: the command would
@@ -460,7 +461,7 @@ Result<void> check_filters(const ReadArguments& arguments, const std::optional<s
   TRY_ASSIGN(filter, query_of(filters));
   TRY_ASSIGN(parsed, query::Query::parse(filter));
   // query_of() omits a --query that is blank.
-  if ((text && is_blank(*text)) || (filters.query && is_blank(*filters.query)) ||
+  if ((text && has_only_blanks(*text)) || (filters.query && has_only_blanks(*filters.query)) ||
       (!filter.empty() && has_empty_term(parsed.root()))) {
     return fail(Errc::kInvalidArgument,
                 "a filter is empty or matches blank text, so it could match every record; check "

@@ -304,9 +304,9 @@ void read_log(HistoryTokenizer& tokens, ShardHistory& history) {
 }
 
 using Reader = void (*)(HistoryTokenizer&, ShardHistory&);
-constexpr std::array<std::string_view, 11> kKinds = {"append", "read",      "trimmed", "tail",
-                                                     "trim",   "watermark", "chain",   "label",
-                                                     "stamp",  "search",    "log"};
+constexpr std::array<std::string_view, 11> kLineKinds = {"append", "read",      "trimmed", "tail",
+                                                         "trim",   "watermark", "chain",   "label",
+                                                         "stamp",  "search",    "log"};
 constexpr std::array<Reader, 11> kReaders = {
     read_append, read_read,  read_trimmed,      read_tail,   read_trim, read_watermark,
     read_chain,  read_label, read_append_times, read_search, read_log};
@@ -331,7 +331,7 @@ Result<History> read_history(std::istream& in) {
       return fail(Errc::kInvalidArgument, "line " + std::to_string(number) + " is too long");
     }
     HistoryTokenizer tokens(line);
-    const std::uint8_t kind = tokens.one_of(kKinds, "a kind of operation");
+    const std::uint8_t kind = tokens.one_of(kLineKinds, "a kind of operation");
     const ShardKey shard = tokens.shard();
     if (tokens.ok()) kReaders.at(kind)(tokens, history.shard(shard));
     if (!tokens.ok()) {

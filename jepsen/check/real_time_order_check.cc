@@ -32,17 +32,17 @@ struct Refusal {
 };
 
 // A step of the log from one end to the next, with the bounds on t(to).
-struct Step {
+struct OrderStep {
   std::size_t from = 0;
   std::size_t to = 0;
   Moment not_before = kAlways;
   Moment not_after = kNever;
 };
 
-struct InvariantViolation {
-  Step step;
+struct OrderViolation {
+  OrderStep step;
   // Where the latest lower bound was found.
-  Step raised;
+  OrderStep raised;
   Moment earliest = kAlways;
   // The last refusal considered before the violation.
   std::optional<std::uint32_t> refusal;
@@ -56,28 +56,28 @@ class Sweep {
       : history_(history), log_(log), bounds_(bounds), refusals_(refusals) {}
 
   // Returns the first step that has no feasible time, if any.
-  std::optional<InvariantViolation> run() {
-    Step step;
-    Step raised;
+  std::optional<OrderViolation> run() {
+    OrderStep step;
+    OrderStep raised;
     while (step.to < log_.size()) {
       step = step_from(step.to);
       const Moment earliest = std::max(now_.first, step.not_before);
       if (step.not_before == earliest) raised = step;
       if (!advance(step)) {
-        return InvariantViolation{
+        return OrderViolation{
             .step = step, .raised = raised, .earliest = earliest, .refusal = refusal_};
       }
     }
     // The log never grows again, so the refusals must precede its final state.
     const std::span<const Refusal> here = refusals_at(log_.size());
     if (!here.empty() && now_.last < here.back().invoked) {
-      return InvariantViolation{.step = step, .raised = raised, .refusal = here.back().append};
+      return OrderViolation{.step = step, .raised = raised, .refusal = here.back().append};
     }
     return std::nullopt;
   }
 
-  [[nodiscard]] Step step_from(std::size_t end) const {
-    Step step{.from = end, .to = end + 1, .not_before = bounds_.not_before_next[end]};
+  [[nodiscard]] OrderStep step_from(std::size_t end) const {
+    OrderStep step{.from = end, .to = end + 1, .not_before = bounds_.not_before_next[end]};
     if (const std::uint32_t owner = log_.owners[end]; owner != FinalLog::kNoOwner) {
       const Append& append = history_.appends()[owner];
       while (!log_.may_end_at(step.to)) ++step.to;
@@ -100,7 +100,7 @@ class Sweep {
   }
 
   // Derives the feasible t(to) from the feasible t(from). Returns false if there is none.
-  bool advance(const Step& step) {
+  bool advance(const OrderStep& step) {
     const std::span<const Refusal> here = refusals_at(step.from);
     if (!here.empty()) refusal_ = here.front().append;
     Moment last = step.not_after;
@@ -152,7 +152,7 @@ std::string append_at(const ShardHistory& history, const FinalLog& log, std::siz
 }
 
 // The operation invoked at `moment`, which gives t(step.to) its lower bound.
-std::string who_began(const ShardHistory& history, const FinalLog& log, const Step& step,
+std::string who_began(const ShardHistory& history, const FinalLog& log, const OrderStep& step,
                       Moment moment) {
   if (const std::uint32_t owner = log.owners[step.from];
       owner != FinalLog::kNoOwner && history.appends()[owner].invoked == moment) {
@@ -164,7 +164,7 @@ std::string who_began(const ShardHistory& history, const FinalLog& log, const St
 }
 
 // The operation that returned at `moment`, which gives t(step.to) its upper bound.
-std::string who_ended(const ShardHistory& history, const FinalLog& log, const Step& step) {
+std::string who_ended(const ShardHistory& history, const FinalLog& log, const OrderStep& step) {
   if (const std::uint32_t owner = log.owners[step.from];
       owner != FinalLog::kNoOwner && history.appends()[owner].outcome == Outcome::kOk &&
       history.appends()[owner].returned == step.not_after) {

@@ -47,9 +47,9 @@ std::vector<std::string> path_to(const Scope& scope, const std::shared_ptr<const
   return path;
 }
 
-class Search {
+class StateSearch {
  public:
-  explicit Search(const Scope& scope) : scope_(scope) {}
+  explicit StateSearch(const Scope& scope) : scope_(scope) {}
 
   std::vector<Reached> begin() {
     std::vector<Reached> first;
@@ -90,7 +90,7 @@ class Search {
 Exploration explore(const Scope& scope,
                     const std::function<void(const ExplorationProgress&)>& progress) {
   Exploration result;
-  Search search(scope);
+  StateSearch search(scope);
   std::vector<Reached> frontier = search.begin();
   while (!frontier.empty()) {
     progress({.depth = result.depth, .states = search.states(), .frontier = frontier.size()});

@@ -67,14 +67,14 @@ std::vector<FaultTrack> fault_tracks(const Timeline& timeline) {
 }
 
 // A label and its position relative to the left end of a bar.
-struct Label {
+struct FaultLabel {
   std::string_view text;
   double left = 0;
 };
 
 // Puts the target inside the bar, or after it if there is space before the next bar. Falls back to
 // the node number, or to no label.
-Label fault_label(std::string_view target, double width, double space) {
+FaultLabel fault_label(std::string_view target, double width, double space) {
   constexpr double kNumberWidth = 14;
   if (text_width(target) < width) return {.text = target, .left = 5};
   if (text_width(target) < space) return {.text = target, .left = width + 3};
@@ -92,7 +92,7 @@ void draw_fault(const FaultInterval& fault, double next, Canvas& canvas) {
   canvas.add("<title>{}, {}\n{} to {} ({})</title></rect>", escaped(fault.name),
              escaped(fault.target), moment_text(fault.from), moment_text(fault.to),
              length_text(fault.to - fault.from));
-  const Label label = fault_label(fault.target, width, next - left - width);
+  const FaultLabel label = fault_label(fault.target, width, next - left - width);
   if (label.text.empty()) return;
   canvas.add(R"(<text class="target" x="{:.1f}" y="{}">{}</text>)", left + label.left,
              canvas.y() + kFaultHeight - 6, escaped(label.text));

@@ -35,7 +35,7 @@ constexpr std::size_t kEndBytes = 8;
 // Maximum length of a chunk or the index, so that a corrupt length cannot exhaust memory.
 constexpr std::size_t kChunkBytesMax = std::size_t{256} << 20;
 
-std::unexpected<Error> broken(std::string_view what) {
+std::unexpected<Error> corrupt_bundle(std::string_view what) {
   return fail(Errc::kCorrupt, fmt::format("corrupt bundle: {}", what));
 }
 
@@ -45,23 +45,23 @@ struct Chunk {
 };
 
 Result<Chunk> read_chunk(Bytes bundle, std::size_t at) {
-  if (bundle.size() - at < kChunkHeaderBytes) return broken("truncated chunk");
+  if (bundle.size() - at < kChunkHeaderBytes) return corrupt_bundle("truncated chunk");
   const auto length = load_le<std::uint32_t>(bundle, at);
   const auto stored = load_le<std::uint32_t>(bundle, at + 4);
   const auto crc = load_le<std::uint32_t>(bundle, at + 8);
   at += kChunkHeaderBytes;
   if (stored > bundle.size() - at || stored > length || length > kChunkBytesMax) {
-    return broken("invalid chunk length");
+    return corrupt_bundle("invalid chunk length");
   }
   const Bytes bytes = bundle.subspan(at, stored);
-  if (crc32c(bytes) != crc) return broken("chunk checksum mismatch");
+  if (crc32c(bytes) != crc) return corrupt_bundle("chunk checksum mismatch");
   Chunk chunk{.bytes = {}, .end = at + stored};
   if (stored == length) {
     chunk.bytes.assign(bytes.begin(), bytes.end());
     return chunk;
   }
   TRY_ASSIGN(decompressed, decompress(Codec::kZstd, bytes, length));
-  if (decompressed.size() != length) return broken("decompressed chunk length mismatch");
+  if (decompressed.size() != length) return corrupt_bundle("decompressed chunk length mismatch");
   chunk.bytes = std::move(decompressed);
   return chunk;
 }
@@ -74,7 +74,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
       batches.level_masks_size() == count && batches.event_min_ms_size() == count &&
       batches.event_max_ms_size() == count && batches.bytes_size() == count &&
       batches.crcs_size() == count;
-  if (!complete) return broken("incomplete index");
+  if (!complete) return corrupt_bundle("incomplete index");
   std::uint64_t offset = 0;
   std::uint64_t append_time = 0;
   for (int i = 0; i < count; ++i) {
@@ -101,7 +101,7 @@ Result<void> read_headers(const schema::BundleBatches& batches, std::vector<Entr
 Result<std::vector<Entry>> read_index(Bytes bytes) {
   schema::BundleIndex index;
   if (!parse_proto(index, bytes)) {
-    return broken("cannot decode the index");
+    return corrupt_bundle("cannot decode the index");
   }
   std::vector<Entry> entries;
   for (const schema::BundleBatches& batches : index.shards()) TRY(read_headers(batches, entries));
@@ -191,19 +191,19 @@ Result<std::vector<std::byte>> BundleWriter::finish() {
 
 Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
   if (bundle.size() < kHeaderBytes + kEndBytes || load_le<std::uint32_t>(bundle, 0) != kMagic) {
-    return broken("invalid header");
+    return corrupt_bundle("invalid header");
   }
   if (load_le<std::uint32_t>(bundle, 4) != kVersion) {
     return fail(Errc::kUnsupported,
                 "the bundle was written by a newer version of Lignum; upgrade to read it");
   }
   if (load_le<std::uint32_t>(bundle, 8) != group.value())
-    return broken("it belongs to another group");
+    return corrupt_bundle("it belongs to another group");
   const Bytes body = bundle.first(bundle.size() - kEndBytes);
   const auto index_at = load_le<std::uint64_t>(bundle, body.size());
-  if (index_at < kHeaderBytes || index_at > body.size()) return broken("missing index");
+  if (index_at < kHeaderBytes || index_at > body.size()) return corrupt_bundle("missing index");
   TRY_ASSIGN(index, read_chunk(body, index_at));
-  if (index.end != body.size()) return broken("trailing data after the index");
+  if (index.end != body.size()) return corrupt_bundle("trailing data after the index");
   TRY_ASSIGN(entries, read_index(index.bytes));
   std::size_t at = kHeaderBytes;
   Payload chunk;
@@ -212,24 +212,24 @@ Result<std::vector<Entry>> read_bundle(GroupId group, Bytes bundle) {
   for (Entry& entry : entries) {
     EntryHeader& header = entry.header;
     if (used == chunk.size()) {
-      if (at >= index_at) return broken("batches are missing");
+      if (at >= index_at) return corrupt_bundle("batches are missing");
       TRY_ASSIGN(next, read_chunk(body.first(index_at), at));
       at = next.end;
       chunk = Payload(std::move(next.bytes));
       used = 0;
     }
     if (header.payload_bytes > chunk.size() - used || header.append_time <= last_append) {
-      return broken("its index does not match its batches");
+      return corrupt_bundle("its index does not match its batches");
     }
     last_append = header.append_time;
     entry.payload = chunk.slice(used, header.payload_bytes);
     used += header.payload_bytes;
     if (crc32c(entry.payload.bytes()) != header.payload_crc) {
-      return broken("batch checksum mismatch");
+      return corrupt_bundle("batch checksum mismatch");
     }
   }
   if (used != chunk.size() || at != index_at)
-    return broken("it contains data that is not in its index");
+    return corrupt_bundle("it contains data that is not in its index");
   return entries;
 }
 

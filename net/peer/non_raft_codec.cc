@@ -184,8 +184,8 @@ class SnapshotEncoder {
   std::vector<Payload>& payload_;
 };
 
-bool bounded(const storage::LogPosition& position) {
-  return net::bounded(position.id.index.value());
+bool has_bounded_index(const storage::LogPosition& position) {
+  return bounded(position.id.index.value());
 }
 
 Result<void> decode(const peer::SnapshotOffer& in, SnapshotOffer& out) {
@@ -193,8 +193,8 @@ Result<void> decode(const peer::SnapshotOffer& in, SnapshotOffer& out) {
   out.session = in.session();
   out.last = log_position_of(in.last());
   out.snapshot_file_bytes = in.snapshot_file_bytes();
-  if (!bounded(out.last)) return broken("an index out of bounds");
-  if (!net::bounded(in.term()) || out.last.id.term > out.term) {
+  if (!has_bounded_index(out.last)) return broken("an index out of bounds");
+  if (!bounded(in.term()) || out.last.id.term > out.term) {
     return broken("a term out of bounds");
   }
   TRY_ASSIGN(membership, membership_of(in.membership()));
@@ -214,7 +214,7 @@ Result<void> decode(const peer::SnapshotPull& in, SnapshotPull& out) {
   out.want = static_cast<SnapshotPull::Want>(in.want());
   for (const peer::LogPosition& each : in.known()) {
     out.known.push_back(log_position_of(each));
-    if (!bounded(out.known.back())) return broken("an index out of bounds");
+    if (!has_bounded_index(out.known.back())) return broken("an index out of bounds");
   }
   if (out.want == SnapshotPull::Want::kLog && out.known.size() != 1) {
     return broken("a log pull needs exactly one position");
@@ -243,7 +243,7 @@ Result<std::vector<storage::RetainedItem>> items_of(const In& in, const EntryCon
     storage::RetainedItem item;
     if (each.has_skip_to()) {
       item.skip_to = log_position_of(each.skip_to());
-      if (!bounded(*item.skip_to) || item.skip_to->id.index <= before.index ||
+      if (!has_bounded_index(*item.skip_to) || item.skip_to->id.index <= before.index ||
           item.skip_to->id.term < before.term) {
         return broken("hole ends before it begins");
       }
@@ -265,7 +265,7 @@ Result<void> decode(const peer::SnapshotLogChunk& in, GroupIncarnation group,
   out.session = in.session();
   out.snapshot = log_id_of(in.snapshot());
   out.after = log_position_of(in.after());
-  if (!bounded(out.after)) return broken("an index out of bounds");
+  if (!has_bounded_index(out.after)) return broken("an index out of bounds");
   if (in.has_file()) {
     const peer::ColumnFilePart& file = in.file();
     if (in.items_size() > 0 || file.last() <= out.after.id.index.value() || payload.empty() ||
@@ -288,9 +288,9 @@ Result<void> decode(const peer::SnapshotLogChunk& in, GroupIncarnation group,
 Result<void> decode(const peer::RepairRequest& in, RepairRequest& out) {
   out.number = in.number();
   out.after = log_position_of(in.after());
-  if (!bounded(out.after)) return broken("an index out of bounds");
+  if (!has_bounded_index(out.after)) return broken("an index out of bounds");
   if (!in.has_last()) return {};
-  if (in.last() <= out.after.id.index.value() || !net::bounded(in.last())) {
+  if (in.last() <= out.after.id.index.value() || !bounded(in.last())) {
     return broken("range ends before it begins");
   }
   out.last = Index(in.last());
@@ -307,7 +307,7 @@ Result<void> decode(const peer::RepairReply& in, GroupIncarnation group, const P
   out.after = log_position_of(in.after());
   out.end = Index(in.end());
   if (in.has_committed()) out.committed = Index(in.committed());
-  if (!bounded(out.after) || !net::bounded(in.end())) return broken("an index out of bounds");
+  if (!has_bounded_index(out.after) || !bounded(in.end())) return broken("an index out of bounds");
   TRY_ASSIGN(items, items_of(in, {.group = group, .before = out.after.id}, payload));
   out.items = std::move(items);
   return {};

@@ -49,7 +49,7 @@ namespace {
 constexpr auto kAwait = asio::as_tuple(asio::use_awaitable);
 // Limit for unsent bytes in the kernel, which delay a heartbeat queued after them.
 constexpr int kUnsentMax = 1 << 20;
-constexpr std::chrono::milliseconds kTick{1000};
+constexpr std::chrono::milliseconds kLinkTick{1000};
 
 using UserTimeout = asio::detail::socket_option::integer<IPPROTO_TCP, TCP_USER_TIMEOUT>;
 using UnsentLimit = asio::detail::socket_option::integer<IPPROTO_TCP, TCP_NOTSENT_LOWAT>;
@@ -256,7 +256,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   while (self->open_) {
     self->connection_->on_tick(read_clock(), unused, /*requires_login=*/false);
     if (!self->open_) break;
-    self->timer_.expires_after(kTick);
+    self->timer_.expires_after(kLinkTick);
     co_await self->timer_.async_wait(kAwait);
   }
   self->wake_ = nullptr;

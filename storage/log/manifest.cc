@@ -133,7 +133,7 @@ struct DecodedCopy {
   std::size_t bytes = 0;
 };
 
-std::optional<DecodedCopy> decode(Bytes in) {
+std::optional<DecodedCopy> decode_copy(Bytes in) {
   if (in.size() < kCopyHeaderBytes || load_le<std::uint32_t>(in) != kManifestMagic ||
       load_le<std::uint32_t>(in, 8) != kSegmentVersion) {
     return std::nullopt;
@@ -230,7 +230,7 @@ Result<ManifestRead> read_manifest(Directory& directory) {
   // Search for the second copy: its position depends on the length of the first, which may be
   // corrupt.
   for (std::size_t at = 0; at < bytes.size(); at += kBlockBytes) {
-    auto copy = decode(Bytes(bytes).subspan(at));
+    auto copy = decode_copy(Bytes(bytes).subspan(at));
     if (!copy) continue;
     if (found.good.empty()) found.manifest = std::move(copy->manifest);
     found.good.push_back({.position = at, .bytes = copy->bytes});

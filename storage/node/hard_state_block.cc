@@ -22,15 +22,15 @@ namespace {
 constexpr std::uint32_t kHeaderMagic = 0x4848474C;
 constexpr std::uint32_t kStateMagic = 0x5348474C;
 
-constexpr std::size_t kCrcAt = kBlockBytes - sizeof(std::uint32_t);
+constexpr std::size_t kBlockCrcAt = kBlockBytes - sizeof(std::uint32_t);
 
 void seal(std::span<std::byte> out) {
-  store_le<std::uint32_t>(out, kCrcAt, crc32c(out.first(kCrcAt)));
+  store_le<std::uint32_t>(out, kBlockCrcAt, crc32c(out.first(kBlockCrcAt)));
 }
 
 bool sealed(Bytes block, std::uint32_t magic) {
   return block.size() == kBlockBytes && load_le<std::uint32_t>(block, 0) == magic &&
-         load_le<std::uint32_t>(block, kCrcAt) == crc32c(block.first(kCrcAt));
+         load_le<std::uint32_t>(block, kBlockCrcAt) == crc32c(block.first(kBlockCrcAt));
 }
 
 }  // namespace

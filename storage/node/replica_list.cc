@@ -56,7 +56,7 @@ class Numbers {
   bool whole_ = true;
 };
 
-std::optional<std::vector<LocalReplica>> decode(Bytes bytes) {
+std::optional<std::vector<LocalReplica>> decode_replicas(Bytes bytes) {
   constexpr std::size_t kCrcBytes = sizeof(std::uint32_t);
   if (bytes.size() < kCrcBytes) return std::nullopt;
   const Bytes body = bytes.first(bytes.size() - kCrcBytes);
@@ -94,7 +94,7 @@ Result<std::optional<std::vector<LocalReplica>>> load_replica_list(Directory& ro
     TRY_ASSIGN(exists, root.exists(name));
     if (!exists) continue;
     TRY_ASSIGN(bytes, read_list_file(root, name));
-    if (auto replicas = decode(bytes)) return replicas;
+    if (auto replicas = decode_replicas(bytes)) return replicas;
     corrupt = true;
   }
   if (!corrupt) return std::nullopt;

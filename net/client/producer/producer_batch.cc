@@ -24,7 +24,7 @@ namespace lignum::net {
 namespace {
 
 // Positions in the batch header (storage/format/record_batch.h).
-constexpr std::size_t kCrcAt = 17;
+constexpr std::size_t kBatchCrcAt = 17;
 constexpr std::size_t kChecksummedFrom = 21;
 constexpr std::size_t kProducerIdAt = 43;
 constexpr std::size_t kProducerEpochAt = 51;
@@ -43,7 +43,7 @@ Payload with_producer_info(const Payload& batch, const ProducerInfo& producer_in
   store_be<std::int64_t>(bytes, kProducerIdAt, producer_info.id.value());
   store_be<std::int16_t>(bytes, kProducerEpochAt, producer_info.epoch);
   store_be<std::int32_t>(bytes, kBaseSequenceAt, producer_info.base_sequence);
-  store_be<std::uint32_t>(bytes, kCrcAt, crc32c(std::span(bytes).subspan(kChecksummedFrom)));
+  store_be<std::uint32_t>(bytes, kBatchCrcAt, crc32c(std::span(bytes).subspan(kChecksummedFrom)));
   return Payload(std::move(bytes));
 }
 

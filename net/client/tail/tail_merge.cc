@@ -111,7 +111,7 @@ TailShard* TailMerge::counted() const {
 namespace {
 
 constexpr Duration kFirstSpan = 16 * kMillisecond;
-constexpr int kGrowth = 4;
+constexpr int kSpanGrowth = 4;
 // A window longer than any log, which therefore starts at the beginning.
 constexpr Duration kSpanMax{std::int64_t{1} << 60U};
 // The resolution of the search for a window length.
@@ -145,7 +145,7 @@ bool LastRecordsSearch::may_be_in_window(std::size_t shard) const {
 }
 
 Duration LastRecordsSearch::grown_span() const {
-  const Duration grown = std::min(kSpanMax, too_short_ * kGrowth);
+  const Duration grown = std::min(kSpanMax, too_short_ * kSpanGrowth);
   // No window can have enough records, so the search must end with all of them.
   if (target_ > records_) return std::max(grown, newest_.time_since_epoch());
   if (target_ == 0 || target_ > last_appends_.size()) return grown;
