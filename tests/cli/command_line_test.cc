@@ -34,7 +34,7 @@
 #include "storage/parse/level_parser.h"
 #include "storage/text/spelling.h"
 
-namespace lignum::cli {
+namespace lignum::cli::command_line_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -649,4 +649,4 @@ TEST(Completion, OffersCommandsAndFlags) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::command_line_test

@@ -20,7 +20,7 @@
 #include "cli/config/old_spellings.h"
 #include "raft/base/time.h"
 
-namespace lignum::cli {
+namespace lignum::cli::command_tree_test {
 namespace {
 
 using testing::ElementsAre;
@@ -205,4 +205,4 @@ TEST(OldSpellings, CompletionUnderstandsThemButDoesNotOfferThem) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::command_tree_test

@@ -22,7 +22,7 @@
 #include "tests/conformance/datadriven.h"
 #include "tests/conformance/oracle.h"
 
-namespace lignum::conformance {
+namespace lignum::conformance::confchange_cases_test {
 namespace {
 
 using raft::LeaveJoint;
@@ -134,4 +134,4 @@ TEST(OracleConfchange, EveryChangeMatchesOracleConfiguration) {
 }
 
 }  // namespace
-}  // namespace lignum::conformance
+}  // namespace lignum::conformance::confchange_cases_test

@@ -9,7 +9,7 @@
 
 #include "raft/base/error.h"
 
-namespace lignum::conformance {
+namespace lignum::conformance::datadriven_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -77,4 +77,4 @@ TEST(DataDriven, ErrorNamesMalformedLine) {
 }
 
 }  // namespace
-}  // namespace lignum::conformance
+}  // namespace lignum::conformance::datadriven_test

@@ -21,7 +21,7 @@
 #include "tests/conformance/datadriven.h"
 #include "tests/conformance/oracle.h"
 
-namespace lignum::conformance {
+namespace lignum::conformance::quorum_cases_test {
 namespace {
 
 using raft::Membership;
@@ -143,4 +143,4 @@ TEST(OracleQuorum, EveryCaseMatchesOracle) {
 }
 
 }  // namespace
-}  // namespace lignum::conformance
+}  // namespace lignum::conformance::quorum_cases_test

@@ -24,7 +24,7 @@
 #include "tests/support/raft_host.h"
 #include "tests/support/raft_script.h"
 
-namespace lignum::conformance {
+namespace lignum::conformance::script_test {
 namespace {
 
 constexpr std::size_t kDirectives = 558;
@@ -183,4 +183,4 @@ TEST_F(OracleScripts, QueryResultsMatch) {
 }
 
 }  // namespace
-}  // namespace lignum::conformance
+}  // namespace lignum::conformance::script_test

@@ -10,7 +10,7 @@
 #include "tests/conformance/score.h"
 #include "tests/conformance/step_vector.h"
 
-namespace lignum::conformance {
+namespace lignum::conformance::step_test {
 namespace {
 
 TEST(OracleSteps, EveryRecordedStepMatches) {
@@ -39,4 +39,4 @@ TEST(OracleSteps, EveryRecordedStepMatches) {
 }
 
 }  // namespace
-}  // namespace lignum::conformance
+}  // namespace lignum::conformance::step_test

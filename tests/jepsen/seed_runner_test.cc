@@ -21,7 +21,7 @@
 #include "raft/base/check.h"
 #include "raft/base/time.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::seed_runner_test {
 namespace {
 
 using testing::AllOf;
@@ -138,4 +138,4 @@ TEST(MutantHunt, OnlyListedKillersDetectMutant) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::seed_runner_test

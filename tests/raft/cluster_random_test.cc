@@ -16,7 +16,7 @@
 #include "tests/raft/model_cluster.h"
 #include "tests/support/stress.h"
 
-namespace lignum::raft {
+namespace lignum::raft::cluster_random_test {
 namespace {
 
 using testing::ModelCluster;
@@ -105,4 +105,4 @@ TEST(Cluster, IsDeterministic) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::cluster_random_test

@@ -14,7 +14,7 @@
 #include "raft/membership.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::config_history_test {
 namespace {
 
 Membership of(std::uint32_t node) { return {.voters = {member(node)}}; }
@@ -139,4 +139,4 @@ TEST(ConfigHistory, MatchesHistoryRebuiltFromLog) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::config_history_test

@@ -27,7 +27,7 @@
 #include "raft/output.h"
 #include "tests/support/stress.h"
 
-namespace lignum::raft {
+namespace lignum::raft::core_random_test {
 namespace {
 
 constexpr ReplicaId kOwnReplica{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
@@ -225,4 +225,4 @@ TEST(CoreRandomTest, IsDeterministic) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::core_random_test

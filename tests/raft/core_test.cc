@@ -19,7 +19,7 @@
 #include "raft/options.h"
 #include "raft/output.h"
 
-namespace lignum::raft {
+namespace lignum::raft::core_test {
 namespace {
 
 constexpr ReplicaId kSelf{.node = NodeId(1), .incarnation = NodeIncarnation(11)};
@@ -409,4 +409,4 @@ TEST(CoreDeathTest, RejectsInconsistentInitialState) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::core_test

@@ -12,7 +12,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 
-namespace lignum::raft {
+namespace lignum::raft::inflights_test {
 namespace {
 
 TEST(Inflights, IsFullAtMessageLimit) {
@@ -110,4 +110,4 @@ TEST(Inflights, MatchesModelUnderRandomOperations) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::inflights_test

@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::log_view_test {
 namespace {
 
 TermRun run(std::uint64_t first, std::uint64_t term) {
@@ -338,4 +338,4 @@ TEST(LogView, MatchesModelUnderRandomOperations) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::log_view_test

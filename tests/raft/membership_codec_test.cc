@@ -15,7 +15,7 @@
 #include "raft/membership.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::membership_codec_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -165,4 +165,4 @@ TEST(MembershipCodecDeathTest, EncodingInvalidConfigurationAborts) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::membership_codec_test

@@ -17,7 +17,7 @@
 #include "raft/base/random.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::membership_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -244,4 +244,4 @@ TEST(Membership, MatchesSetModelUnderRandomChanges) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::membership_test

@@ -9,7 +9,7 @@
 
 #include "raft/base/error.h"
 
-namespace lignum::raft {
+namespace lignum::raft::options_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -52,4 +52,4 @@ TEST(Options, ElectionTimeoutMustExceedTwoHeartbeats) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::options_test

@@ -11,7 +11,7 @@
 #include "raft/options.h"
 #include "tests/raft/model_cluster.h"
 
-namespace lignum::raft {
+namespace lignum::raft::priority_test {
 namespace {
 
 using testing::ModelCluster;
@@ -85,4 +85,4 @@ TEST(Priority, DelayedReplicaTakesOverFromLostLeader) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::priority_test

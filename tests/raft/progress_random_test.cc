@@ -17,7 +17,7 @@
 #include "raft/log_view.h"
 #include "raft/progress.h"
 
-namespace lignum::raft {
+namespace lignum::raft::progress_random_test {
 namespace {
 
 struct Append {
@@ -256,4 +256,4 @@ TEST(ProgressRandomTest, MatchIsAccurateAndMonotonicAndConverges) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::progress_random_test

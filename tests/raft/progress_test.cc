@@ -9,7 +9,7 @@
 
 #include "raft/base/types.h"
 
-namespace lignum::raft {
+namespace lignum::raft::progress_test {
 namespace {
 
 constexpr Inflights::Limits kWindow{.messages_max = 3, .bytes_max = 1000};
@@ -318,4 +318,4 @@ TEST(ProgressDeathTest, NothingIsSentWhilePaused) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::progress_test

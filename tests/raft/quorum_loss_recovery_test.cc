@@ -22,7 +22,7 @@
 #include "raft/output.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::quorum_loss_recovery_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -320,4 +320,4 @@ TEST(Recovery, NumberSurvivesTruncationOfItsEntry) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::quorum_loss_recovery_test

@@ -34,7 +34,7 @@ void* operator new(std::size_t bytes) {
 void operator delete(void* block) noexcept { std::free(block); }
 void operator delete(void* block, std::size_t /*bytes*/) noexcept { std::free(block); }
 
-namespace lignum::raft {
+namespace lignum::raft::quorum_test {
 namespace {
 
 using Matches = std::map<ReplicaId, Index>;
@@ -176,4 +176,4 @@ TEST(QuorumDeathTest, RejectsMoreThanMaxMembers) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::quorum_test

@@ -21,7 +21,7 @@
 #include "raft/output.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::reconfiguration_test {
 namespace {
 
 constexpr std::uint64_t kLagMax = 5;
@@ -137,4 +137,4 @@ TEST(Reconfiguration, IgnoresUncommittedBytesLimit) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::reconfiguration_test

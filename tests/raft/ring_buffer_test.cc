@@ -10,7 +10,7 @@
 
 #include "raft/base/random.h"
 
-namespace lignum::raft {
+namespace lignum::raft::ring_buffer_test {
 namespace {
 
 TEST(RingBuffer, BehavesAsADeque) {
@@ -46,4 +46,4 @@ TEST(RingBufferDeathTest, AccessToEmptyBufferAborts) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::ring_buffer_test

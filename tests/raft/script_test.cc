@@ -20,7 +20,7 @@
 #include "tests/conformance/datadriven.h"
 #include "tests/support/raft_script.h"
 
-namespace lignum::world {
+namespace lignum::world::script_test {
 namespace {
 
 std::vector<std::filesystem::path> transcripts() {
@@ -89,4 +89,4 @@ INSTANTIATE_TEST_SUITE_P(Scripts, Transcript, ::testing::ValuesIn(transcripts())
                          [](const auto& file) { return file.param.stem().string(); });
 
 }  // namespace
-}  // namespace lignum::world
+}  // namespace lignum::world::script_test

@@ -19,7 +19,7 @@
 #include "raft/progress.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::snapshot_transfer_test {
 namespace {
 
 constexpr std::uint64_t kBase = 5;
@@ -298,4 +298,4 @@ TEST_F(SnapshotTransfer, DeposedLeaderRequestsNoSnapshot) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::snapshot_transfer_test

@@ -23,7 +23,7 @@
 #include "raft/output.h"
 #include "tests/raft/model_cluster.h"
 
-namespace lignum::raft {
+namespace lignum::raft::topology_test {
 namespace {
 
 using testing::ModelCluster;
@@ -202,4 +202,4 @@ TEST(Topology, ResponsivePeerIsAlwaysRecentlyActive) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::topology_test

@@ -19,7 +19,7 @@
 #include "raft/output.h"
 #include "tests/raft/values.h"
 
-namespace lignum::raft {
+namespace lignum::raft::write_tracker_test {
 namespace {
 
 const HardState kBefore{.term = Term(4), .vote = std::nullopt};
@@ -351,4 +351,4 @@ TEST(WriteTracker, DiskMatchesAcceptedStateUnderRandomWrites) {
 }
 
 }  // namespace
-}  // namespace lignum::raft
+}  // namespace lignum::raft::write_tracker_test

@@ -11,7 +11,7 @@
 #include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
 
-namespace lignum::cli {
+namespace lignum::cli::agent_rules_test {
 namespace {
 
 TEST(Delivery, DroppedLineCountsOnlyAfterEarlierRecordsAreAcknowledged) {
@@ -91,4 +91,4 @@ TEST_F(AgentRulesTest, StopsWhileARuleIsUnusable) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::agent_rules_test

@@ -34,7 +34,7 @@
 #include "tests/cli/fake_client.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::followed_file_set_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -866,4 +866,4 @@ TEST(SentRecords, FindsSentRecordsFromGivenOffset) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::followed_file_set_test

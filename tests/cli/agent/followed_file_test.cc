@@ -30,7 +30,7 @@
 #include "storage/format/level.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::followed_file_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -205,4 +205,4 @@ TEST(DirectoryWatcher, ReportsRotatedFileWithTwoNamesOnce) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::followed_file_test

@@ -10,7 +10,7 @@
 
 #include "storage/text/stream_template.h"
 
-namespace lignum::cli {
+namespace lignum::cli::kubernetes_namespace_test {
 namespace {
 
 std::string template_error(std::string_view stream) {
@@ -61,4 +61,4 @@ TEST(StreamTemplate, OtherPathsHaveUnknownNamespace) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::kubernetes_namespace_test

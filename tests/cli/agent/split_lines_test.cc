@@ -29,7 +29,7 @@
 #include "storage/format/record_fields.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::split_lines_test {
 namespace {
 
 using testing::ElementsAre;
@@ -295,4 +295,4 @@ TEST(SplitLines, QuietOutputDoesNotTearTheOtherAtTheLimitOfFiles) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::split_lines_test

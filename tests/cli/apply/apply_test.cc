@@ -15,7 +15,7 @@
 #include "cli/apply/plan.h"
 #include "net/client/client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::apply_test {
 
 namespace {
 
@@ -131,4 +131,4 @@ TEST(DataLoss, IngestRuleIsMarkedIfMoreCanBeDropped) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::apply_test

@@ -24,7 +24,7 @@
 #include "tests/cli/fake_client.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::bench_test {
 namespace {
 
 using std::chrono::microseconds;
@@ -356,4 +356,4 @@ TEST(BaselineDirectory, IsNextToDataDirectoryOnlyForLocalNode) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::bench_test

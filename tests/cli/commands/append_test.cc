@@ -23,7 +23,7 @@
 #include "raft/base/error.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::append_test {
 
 namespace {
 
@@ -383,4 +383,4 @@ TEST_F(CommandTest, ConditionalAppendReportsBatchLimit) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::append_test

@@ -14,7 +14,7 @@
 #include "raft/base/types.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::bench_test {
 
 namespace {
 
@@ -85,4 +85,4 @@ TEST_F(CommandTest, BenchReadCountsValues) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::bench_test

@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::cluster_test {
 namespace {
 
 using testing::ElementsAre;
@@ -133,4 +133,4 @@ TEST_F(CreateTokenTest, DoesNotOverwriteOtherFile) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::cluster_test

@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::cluster_verify_test {
 namespace {
 
 using testing::HasSubstr;
@@ -114,4 +114,4 @@ TEST_F(ReplicaCheckTest, SkipsDeletedStream) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::cluster_verify_test

@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
 
-namespace lignum::cli {
+namespace lignum::cli::cluster_view_test {
 namespace {
 
 NodeGroupStat group(std::uint32_t id, std::string role, std::initializer_list<std::uint32_t> voters,
@@ -361,4 +361,4 @@ TEST(Problems, DescribeEachStageOfAnUpgrade) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::cluster_view_test

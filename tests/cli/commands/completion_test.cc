@@ -4,7 +4,7 @@
 
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::completion_test {
 
 namespace {
 
@@ -17,4 +17,4 @@ TEST_F(CommandTest, CompleteListsCommandsAndStreamNames) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::completion_test

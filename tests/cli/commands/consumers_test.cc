@@ -20,7 +20,7 @@
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::consumers_test {
 namespace {
 
 using testing::ElementsAre;
@@ -170,4 +170,4 @@ TEST_F(Consumers, CompletesSubcommandsAndNames) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::consumers_test

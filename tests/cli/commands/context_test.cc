@@ -13,7 +13,7 @@
 #include "raft/base/time.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::context_test {
 
 namespace {
 
@@ -45,4 +45,4 @@ TEST_F(CommandTest, ContextsPersistInConfigFile) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::context_test

@@ -15,7 +15,7 @@
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::erase_test {
 namespace {
 
 class EraseCommandTest : public testing::Test {
@@ -282,4 +282,4 @@ TEST_F(EraseCommandTest, WithoutAMatchExplainsWhereTheTextCanStillBe) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::erase_test

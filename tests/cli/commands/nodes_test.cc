@@ -4,7 +4,7 @@
 
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::nodes_test {
 
 namespace {
 
@@ -23,4 +23,4 @@ TEST_F(CommandTest, NodeRemovalNeedsConfirmationAndHasNoDryRun) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::nodes_test

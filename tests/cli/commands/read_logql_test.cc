@@ -15,7 +15,7 @@
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::read_logql_test {
 namespace {
 
 using testing::HasSubstr;
@@ -114,4 +114,4 @@ TEST_F(ReadLogqlTest, FlagThatDoesNotApplyIsRefused) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::read_logql_test

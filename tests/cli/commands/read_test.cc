@@ -16,7 +16,7 @@
 #include "tests/cli/busy_tail.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::read_test {
 
 namespace {
 
@@ -182,4 +182,4 @@ TEST_F(CommandTest, InterruptedTailExitsWith130) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::read_test

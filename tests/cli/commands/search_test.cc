@@ -24,7 +24,7 @@
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::search_test {
 namespace {
 
 using testing::ElementsAre;
@@ -477,4 +477,4 @@ TEST_F(SearchTest, CursorOmitsDeletedStreams) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::search_test

@@ -13,7 +13,7 @@
 
 #include "raft/base/types.h"
 
-namespace lignum::cli {
+namespace lignum::cli::shard_comparison_test {
 namespace {
 
 using testing::ElementsAre;
@@ -80,4 +80,4 @@ TEST(ShardComparison, EvictsLowestOffsets) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::shard_comparison_test

@@ -7,7 +7,7 @@
 
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::shards_test {
 
 namespace {
 
@@ -26,4 +26,4 @@ TEST_F(CommandTest, BalanceWarnsAboutPartialPlanInEveryFormat) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::shards_test

@@ -7,7 +7,7 @@
 #include "raft/base/types.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::stat_test {
 
 namespace {
 
@@ -37,4 +37,4 @@ TEST_F(CommandTest, StatJsonHasSnakeCaseRolesAndPoolUnits) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::stat_test

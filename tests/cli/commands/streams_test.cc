@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "tests/cli/commands/command_fixture.h"
 
-namespace lignum::cli {
+namespace lignum::cli::streams_test {
 
 namespace {
 
@@ -167,4 +167,4 @@ TEST_F(CommandTest, SetSendsSizeLimitInBytes) {
 
 }  // namespace
 
-}  // namespace lignum::cli
+}  // namespace lignum::cli::streams_test

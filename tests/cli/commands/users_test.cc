@@ -13,7 +13,7 @@
 #include "tests/cli/commands/command_fixture.h"
 #include "tests/cli/fake_client.h"
 
-namespace lignum::cli {
+namespace lignum::cli::users_test {
 namespace {
 
 using testing::ElementsAre;
@@ -173,4 +173,4 @@ TEST_F(Users, KeyRemoveDeletesOnlyThatKey) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::users_test

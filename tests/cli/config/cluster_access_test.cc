@@ -15,7 +15,7 @@
 #include "net/client/client.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::cluster_access_test {
 namespace {
 
 using testing::ElementsAre;
@@ -151,4 +151,4 @@ TEST(SsoAddress, RejectsPlainHttpToAnotherHost) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::cluster_access_test

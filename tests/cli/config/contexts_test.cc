@@ -17,7 +17,7 @@
 #include "raft/base/error.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::cli {
+namespace lignum::cli::contexts_test {
 namespace {
 
 using testing::ElementsAre;
@@ -210,4 +210,4 @@ TEST_F(Files, ConfigWithKeysIsReadableOnlyByOwner) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::contexts_test

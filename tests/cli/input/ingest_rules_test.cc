@@ -23,7 +23,7 @@
 #include "storage/query/mask.h"
 #include "storage/query/match_cancellation.h"
 
-namespace lignum::ingest {
+namespace lignum::ingest::ingest_rules_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -270,4 +270,4 @@ TEST(IngestRules, DropsAllFragmentsOfALineOrNone) {
 }
 
 }  // namespace
-}  // namespace lignum::ingest
+}  // namespace lignum::ingest::ingest_rules_test

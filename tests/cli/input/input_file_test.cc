@@ -12,7 +12,7 @@
 
 #include <gtest/gtest.h>
 
-namespace lignum::cli {
+namespace lignum::cli::input_file_test {
 namespace {
 
 // Provides a pipe whose writer stays open but never writes.
@@ -47,4 +47,4 @@ TEST_F(InputFileTest, SignalOnAnotherThreadEndsRead) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::input_file_test

@@ -12,7 +12,7 @@
 
 #include "storage/query/condition.h"
 
-namespace lignum::query {
+namespace lignum::query::mask_test {
 namespace {
 
 Mask mask_of(const std::vector<std::string>& patterns) { return *Mask::compile(patterns).value(); }
@@ -182,4 +182,4 @@ TEST(FragmentMasker, OmitsTheRestOfTheLineAfterAnOverlongMatch) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::mask_test

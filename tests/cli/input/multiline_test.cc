@@ -20,7 +20,7 @@
 #include "raft/base/error.h"
 #include "raft/base/random.h"
 
-namespace lignum::cli {
+namespace lignum::cli::multiline_test {
 namespace {
 
 using testing::ElementsAre;
@@ -395,4 +395,4 @@ TEST(MultilineAssembler, RestartsNeitherLoseNorRepeatRecords) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::multiline_test

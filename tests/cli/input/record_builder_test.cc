@@ -22,7 +22,7 @@
 #include "storage/format/record_batch.h"
 #include "storage/query/mask.h"
 
-namespace lignum::cli {
+namespace lignum::cli::record_builder_test {
 namespace {
 
 using testing::Contains;
@@ -313,4 +313,4 @@ TEST(RecordBuilderTest, SkipsRunsOfNulBytes) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::record_builder_test

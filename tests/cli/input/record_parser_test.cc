@@ -19,7 +19,7 @@
 #include "storage/format/level.h"
 #include "storage/parse/level_parser.h"
 
-namespace lignum::cli {
+namespace lignum::cli::record_parser_test {
 namespace {
 
 using testing::ElementsAre;
@@ -251,4 +251,4 @@ TEST(ParseRecord, SyslogPrioritySetsLevelAndFacility) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::record_parser_test

@@ -24,7 +24,7 @@
 #include "storage/query/condition.h"
 #include "storage/text/units.h"
 
-namespace lignum::cli {
+namespace lignum::cli::record_printer_test {
 namespace {
 
 using testing::HasSubstr;
@@ -322,4 +322,4 @@ TEST(ContextLines, ReportsWhenByteLimitTruncatesLeadingContext) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::record_printer_test

@@ -19,7 +19,7 @@
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
-namespace lignum::cli {
+namespace lignum::cli::text_test {
 namespace {
 
 using std::chrono::hours;
@@ -266,4 +266,4 @@ TEST(Utf8Boundary, DoesNotSplitAFourByteCharacter) {
 }
 
 }  // namespace
-}  // namespace lignum::cli
+}  // namespace lignum::cli::text_test

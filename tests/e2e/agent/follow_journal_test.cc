@@ -25,7 +25,7 @@
 #include "jepsen/live/process.h"
 #include "tests/e2e/support/eventually.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::follow_journal_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -358,4 +358,4 @@ TEST_F(Journal, ExplainsWhyJournalIsUnreadable) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::follow_journal_test

@@ -31,7 +31,7 @@
 #include "raft/base/random.h"
 #include "tests/e2e/support/eventually.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::follow_stress_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -335,4 +335,4 @@ TEST_F(FollowStress, NoLineIsLostOrDuplicated) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::follow_stress_test

@@ -32,7 +32,7 @@
 #include "tests/e2e/support/eventually.h"
 #include "tests/e2e/support/load_generator.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::restore_test {
 namespace {
 
 constexpr int kLines = 3000;
@@ -266,4 +266,4 @@ TEST_F(Disaster, RestoresLastBackupAndClientsContinue) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::restore_test

@@ -16,7 +16,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::append_pipe_test {
 namespace {
 
 using testing::HasSubstr;
@@ -218,4 +218,4 @@ TEST_F(Pipe, ExitsOnSecondSignal) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::append_pipe_test

@@ -19,7 +19,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::consumer_cursor_test {
 namespace {
 
 using testing::HasSubstr;
@@ -144,4 +144,4 @@ TEST_F(ConsumerCursorTest, CommitsMorePositionsThanFitIntoOneRequest) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::consumer_cursor_test

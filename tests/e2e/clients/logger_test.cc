@@ -11,7 +11,7 @@
 
 #include "jepsen/live/logd_process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::logger_test {
 namespace {
 
 using testing::HasSubstr;
@@ -46,4 +46,4 @@ TEST(LoggerOnANode, LosesNothingWhenNodeIsKilled) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::logger_test

@@ -18,7 +18,7 @@
 #include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/raw_peer.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::many_streams_test {
 namespace {
 
 using testing::HasSubstr;
@@ -118,4 +118,4 @@ TEST_F(ManyStreams, AreListedAndReadByPattern) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::many_streams_test

@@ -21,7 +21,7 @@
 #include "raft/base/check.h"
 #include "tests/e2e/support/eventually.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::address_change_test {
 namespace {
 
 class Addresses : public testing::Test {
@@ -227,4 +227,4 @@ TEST_F(Addresses, RestartedNodeDoesNotDialReplacedNode) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::address_change_test

@@ -27,7 +27,7 @@
 #include "tests/e2e/support/eventually.h"
 #include "tests/e2e/support/load_generator.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::failover_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -471,4 +471,4 @@ TEST(Failover, RejectsStaleCopyOfDataDirectory) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::failover_test

@@ -26,7 +26,7 @@
 #include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/eventually.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::many_nodes_test {
 namespace {
 
 constexpr std::size_t kNodes = 5;
@@ -251,4 +251,4 @@ TEST_F(ManyNodes, UnresponsiveNodeDoesNotStallClients) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::many_nodes_test

@@ -11,7 +11,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::shard_move_test {
 namespace {
 
 using testing::ContainsRegex;
@@ -93,4 +93,4 @@ TEST(MovedShard, IsVerifiedWhenSectionsExceedOneReply) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::shard_move_test

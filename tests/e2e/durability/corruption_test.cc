@@ -16,7 +16,7 @@
 #include "raft/base/types.h"
 #include "tests/e2e/support/connect.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::corruption_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -130,4 +130,4 @@ TEST(Corruption, NodeStopsWhenDataDirectoryIsMoved) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::corruption_test

@@ -27,7 +27,7 @@
 #include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/load_generator.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::crash_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -195,4 +195,4 @@ TEST(Crash, RestartsWithinOneSecondWithOneGibibyte) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::crash_test

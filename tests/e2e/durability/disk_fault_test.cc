@@ -33,7 +33,7 @@
 #include "tests/e2e/support/append_history.h"
 #include "tests/e2e/support/connect.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::disk_fault_test {
 namespace {
 
 using testing::HasSubstr;
@@ -265,4 +265,4 @@ TEST(Disk, FailedFlushIsFatalAndLosesNoAckedRecord) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::disk_fault_test

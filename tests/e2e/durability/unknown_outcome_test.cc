@@ -16,7 +16,7 @@
 #include "net/proto/client.pb.h"
 #include "tests/e2e/support/reply_dropping_proxy.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::unknown_outcome_test {
 namespace {
 
 using testing::HasSubstr;
@@ -155,4 +155,4 @@ TEST_F(Outcome, IsDefiniteFailureWhenRequestWasNotSent) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::unknown_outcome_test

@@ -13,7 +13,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::verify_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -155,4 +155,4 @@ TEST_F(Verify, ReportsMissingDataDirectoryWithoutCreatingIt) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::verify_test

@@ -9,7 +9,7 @@
 
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::jepsen_cli_test {
 namespace {
 
 using testing::HasSubstr;
@@ -94,4 +94,4 @@ TEST(JepsenCli, HelpExitsWithZero) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::jepsen_cli_test

@@ -15,7 +15,7 @@
 #include "jepsen/live/process.h"
 #include "tests/e2e/support/eventually.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::jepsen_live_test {
 namespace {
 
 using testing::AnyOf;
@@ -153,4 +153,4 @@ TEST_F(Live, InterruptedRunLeavesNoProcesses) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::jepsen_live_test

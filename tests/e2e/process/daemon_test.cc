@@ -21,7 +21,7 @@
 #include "jepsen/live/process.h"
 #include "raft/base/check.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::daemon_test {
 namespace {
 
 constexpr const char* kLogd = LIGNUM_BIN_DIR "/logd";
@@ -453,4 +453,4 @@ TEST(Daemon, LogsAbsolutePathOfDataDirectory) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::daemon_test

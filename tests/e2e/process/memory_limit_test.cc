@@ -24,7 +24,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::memory_limit_test {
 namespace {
 
 using testing::HasSubstr;
@@ -108,4 +108,4 @@ TEST(Memory, SurvivesOverloadInSmallContainer) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::memory_limit_test

@@ -16,7 +16,7 @@
 #include "jepsen/live/process.h"
 #include "storage/format/byte_order.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::compressed_segment_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -110,4 +110,4 @@ TEST(CompressingNode, RepairsCorruptSegmentFromUncompressedReplicas) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::compressed_segment_test

@@ -34,7 +34,7 @@
 #include "tests/e2e/support/connect.h"
 #include "tests/e2e/support/raw_peer.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::hostile_client_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -284,4 +284,4 @@ TEST_F(HostileClientTest, RejectsUnknownRequest) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::hostile_client_test

@@ -12,7 +12,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::login_test {
 namespace {
 
 using testing::EndsWith;
@@ -139,4 +139,4 @@ TEST_F(Login, EveryCommandUsesCredentials) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::login_test

@@ -32,7 +32,7 @@
 #include "tests/e2e/support/load_generator.h"
 #include "tests/e2e/support/raw_peer.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::security_test {
 namespace {
 
 // Returns a non-loopback address of this machine, or nullopt if there is none.
@@ -230,4 +230,4 @@ TEST_F(SecurityTest, EnablingUsersAndRotatingTokenLosesNoRecord) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::security_test

@@ -12,7 +12,7 @@
 #include "raft/base/types.h"
 #include "tests/e2e/support/append_history.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::append_history_test {
 namespace {
 
 class AuditTest : public testing::Test {
@@ -98,4 +98,4 @@ TEST_F(AuditTest, DetectsRecordOfFailedAppend) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::append_history_test

@@ -11,7 +11,7 @@
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_mutations.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::agreement_check_test {
 namespace {
 
 // Client 1 appended three records starting at offset 5.
@@ -73,4 +73,4 @@ TEST(AgreementCheck, DetectsPhantomRecords) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::agreement_check_test

@@ -8,7 +8,7 @@
 
 #include "jepsen/check/history.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::availability_checker_test {
 namespace {
 
 class AvailabilityChecker : public testing::Test {
@@ -93,4 +93,4 @@ TEST_F(AvailabilityChecker, AllowsThreeMovesInFiveMinutes) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::availability_checker_test

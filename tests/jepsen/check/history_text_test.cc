@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_builder.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::history_text_test {
 namespace {
 
 std::string text_of(const History& history) {
@@ -158,4 +158,4 @@ TEST(CheckCommand, ChecksHistoryFile) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::history_text_test

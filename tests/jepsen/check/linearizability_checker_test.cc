@@ -21,7 +21,7 @@
 #include "tests/jepsen/check/history_builder.h"
 #include "tests/jepsen/check/history_mutations.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::linearizability_checker_test {
 namespace {
 
 void in_every_log(HistoryDraft& draft, const std::function<void(Values&)>& change) {
@@ -562,4 +562,4 @@ TEST(LogCheck, RejectsLogFarLongerThanAllAppends) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::linearizability_checker_test

@@ -18,7 +18,7 @@
 #include "tests/jepsen/check/history_mutations.h"
 #include "tests/support/stress.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::log_check_random_test {
 namespace {
 
 std::uint64_t wanted(std::uint64_t quick, std::uint64_t full) {
@@ -132,4 +132,4 @@ TEST(LogCheck, RunsInLinearTime) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::log_check_random_test

@@ -12,7 +12,7 @@
 #include "tests/jepsen/check/history_builder.h"
 #include "tests/jepsen/check/history_mutations.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::reader_check_test {
 namespace {
 
 // Adds a tail that starts at `from`, followed by one more event.
@@ -123,4 +123,4 @@ INSTANTIATE_TEST_SUITE_P(Readers, ReaderMutationTest, testing::ValuesIn(kChoiceM
                          mutation_name);
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::reader_check_test

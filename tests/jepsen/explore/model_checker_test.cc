@@ -11,7 +11,7 @@
 #endif
 #include "tests/support/stress.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::model_checker_test {
 namespace {
 
 Exploration run(const Scope& scope) {
@@ -73,4 +73,4 @@ TEST(ModelCheckerTest, ThreeReplicasTwoElectionsAndACrash) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::model_checker_test

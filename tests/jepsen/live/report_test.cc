@@ -17,7 +17,7 @@
 #include "raft/base/error.h"
 #include "tests/jepsen/live/sample_timeline.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::report_test {
 namespace {
 
 using testing::HasSubstr;
@@ -143,4 +143,4 @@ TEST(LiveReport, PrintsTimesAndNumbers) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::report_test

@@ -9,7 +9,7 @@
 
 #include "raft/base/types.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::committed_log_test {
 namespace {
 
 LogId entry(std::uint64_t term, std::uint64_t index) {
@@ -57,4 +57,4 @@ TEST(CommittedLog, ExcludesAnEntryWithALaterTermAtOrBeforeItsIndex) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::committed_log_test

@@ -10,7 +10,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "raft/base/time.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::corruption_runs_test {
 namespace {
 
 RunPlan corruption_plan(std::uint64_t seed) {
@@ -77,4 +77,4 @@ TEST(CorruptionRuns, CheckerDetectsLossThatResemblesTornWrite) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::corruption_runs_test

@@ -10,7 +10,7 @@
 
 #include "raft/base/time.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::event_queue_test {
 namespace {
 
 TEST(EventQueue, OrdersByTimeThenBySchedulingOrder) {
@@ -67,4 +67,4 @@ TEST(Trace, HashDependsOnOrderTimeAndFields) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::event_queue_test

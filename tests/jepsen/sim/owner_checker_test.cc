@@ -11,7 +11,7 @@
 #include "jepsen/sim/env/world.h"
 #include "raft/base/time.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::owner_checker_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -129,4 +129,4 @@ TEST_F(OwnerRule, RejectsOffsetThatWasNotCommitted) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::owner_checker_test

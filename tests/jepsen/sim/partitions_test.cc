@@ -13,7 +13,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "raft/base/random.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::partitions_test {
 namespace {
 
 bool cut(const std::vector<CutLink>& cuts, HostNumber from, HostNumber to) {
@@ -84,4 +84,4 @@ TEST(Partitions, HalvesLeaveAMajorityOnOneSide) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::partitions_test

@@ -9,7 +9,7 @@
 
 #include "jepsen/check/history.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::record_registry_test {
 namespace {
 
 TEST(RecordValue, RoundTripsAtEverySize) {
@@ -31,4 +31,4 @@ TEST(RecordValue, DetectsBitFlipsAndTruncation) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::record_registry_test

@@ -16,7 +16,7 @@
 #include "jepsen/sim/run_plan.h"
 #include "jepsen/sim/shrink.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::shrink_test {
 namespace {
 
 using testing::ElementsAre;
@@ -76,4 +76,4 @@ TEST(Shrink, PreservesReasonAsWellAsVerdict) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::shrink_test

@@ -21,7 +21,7 @@
 #include "storage/io/reactor_reads.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::sim_disk_test {
 namespace {
 
 using storage::OpenMode;
@@ -392,4 +392,4 @@ TEST(SimDisk, CrashIsDeterministicForSeed) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::sim_disk_test

@@ -18,7 +18,7 @@
 #include "net/client/client.h"
 #include "raft/base/time.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::sim_network_test {
 namespace {
 
 struct Listener final : StreamHandler {
@@ -155,4 +155,4 @@ TEST_F(NetworkTest, CorruptionFlipsOneBitAndCutDropsMessages) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::sim_network_test

@@ -18,7 +18,7 @@
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::simulator_test {
 namespace {
 
 // A short run without faults, to which tests add their own.
@@ -245,4 +245,4 @@ TEST(Simulator, EveryBuggifyPointFiresWithoutViolation) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::simulator_test

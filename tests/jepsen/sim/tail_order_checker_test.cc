@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::tail_order_checker_test {
 namespace {
 
 constexpr ShardKey kFirstShard{.stream = StreamId(1), .shard = ShardNumber(0)};
@@ -118,4 +118,4 @@ TEST_F(TailOrderCheckerTest, TrimmedRecordsCountAmongTheLast) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::tail_order_checker_test

@@ -27,7 +27,7 @@
 #include "storage/format/compression.h"
 #include "storage/format/record_batch_builder.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::tier_checker_test {
 namespace {
 
 // The store has a sublist with one bundle, which holds offset 0.
@@ -142,4 +142,4 @@ TEST_F(TierCheckerTest, GarbageIsOldAndUnnamed) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::tier_checker_test

@@ -37,7 +37,7 @@
 #include "server/group/data/data_group.h"
 #include "server/group/host/hosted_group.h"
 
-namespace lignum::jepsen {
+namespace lignum::jepsen::tier_year_test {
 namespace {
 
 class TierYear : public testing::Test, public NodeObserver {
@@ -172,4 +172,4 @@ TEST_F(TierYear, UploadsAndStateStayProportionalToTheRecords) {
 }
 
 }  // namespace
-}  // namespace lignum::jepsen
+}  // namespace lignum::jepsen::tier_year_test

@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 
-namespace lignum::net {
+namespace lignum::net::backup_key_test {
 namespace {
 
 constexpr std::size_t kPlainBlock = BackupKey::kBlockBytes;
@@ -88,4 +88,4 @@ TEST(BackupKey, RejectsOtherTextWithoutQuotingIt) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::backup_key_test

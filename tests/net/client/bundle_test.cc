@@ -19,7 +19,7 @@
 #include "raft/entry.h"
 #include "storage/format/checksums.h"
 
-namespace lignum::net {
+namespace lignum::net::bundle_test {
 namespace {
 
 constexpr GroupId kGroup{3};
@@ -113,4 +113,4 @@ TEST(Bundle, ReportsShardRangeAfterGap) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::bundle_test

@@ -19,7 +19,7 @@
 #include "tests/net/model_node.h"
 #include "tests/net/tls_fixture.h"
 
-namespace lignum {
+namespace lignum::client_auth_test {
 namespace {
 
 using net::keys_of;
@@ -167,4 +167,4 @@ TEST_F(ClientAccess, OptionErrorsDoNotQuoteSecrets) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::client_auth_test

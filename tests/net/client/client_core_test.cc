@@ -23,7 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
-namespace lignum::net {
+namespace lignum::net::client_core_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -923,4 +923,4 @@ TEST(BackoffTest, DoublesWithinBoundsAndResets) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::client_core_test

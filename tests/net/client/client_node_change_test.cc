@@ -22,7 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
-namespace lignum::net {
+namespace lignum::net::client_node_change_test {
 namespace {
 
 constexpr std::uint32_t kShards = 3;
@@ -301,4 +301,4 @@ TEST(ClientNodeChange, DoesNotForwardToLeaderThatNoNodeHasNamedSinceItFailed) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::client_node_change_test

@@ -31,7 +31,7 @@
 #include "tests/net/model_cluster.h"
 #include "tests/net/model_node.h"
 
-namespace lignum {
+namespace lignum::client_test {
 namespace {
 
 using net::ModelCluster;
@@ -487,4 +487,4 @@ TEST(ClientTest, StatReturnsNodeVersion) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::client_test

@@ -18,7 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 
-namespace lignum::net {
+namespace lignum::net::cluster_lineage_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -115,4 +115,4 @@ TEST_F(Nodes, AClientDoesNotContinueInAnotherCluster) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::cluster_lineage_test

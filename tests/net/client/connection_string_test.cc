@@ -12,7 +12,7 @@
 
 #include "raft/base/error.h"
 
-namespace lignum {
+namespace lignum::connection_string_test {
 namespace {
 
 using testing::ElementsAre;
@@ -88,4 +88,4 @@ TEST(ConnectionString, ErrorNamesInvalidPartWithoutLeakingKey) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::connection_string_test

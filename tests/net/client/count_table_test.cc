@@ -24,7 +24,7 @@
 #include "storage/text/time_zone.h"
 #include "storage/text/units.h"
 
-namespace lignum {
+namespace lignum::count_table_test {
 namespace {
 
 using testing::ElementsAre;
@@ -240,4 +240,4 @@ TEST(TimeZone, AcceptsOnlyZoneNamesAndOffsets) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::count_table_test

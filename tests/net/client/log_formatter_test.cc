@@ -22,7 +22,7 @@
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 
-namespace lignum::net {
+namespace lignum::net::log_formatter_test {
 namespace {
 
 using testing::HasSubstr;
@@ -116,4 +116,4 @@ TEST(RecordBufferTest, TruncatesOversizedRecordAndReportsCutBytes) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::log_formatter_test

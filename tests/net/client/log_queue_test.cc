@@ -14,7 +14,7 @@
 
 #include "net/client/logger/log_record_encoding.h"
 
-namespace lignum::net {
+namespace lignum::net::log_queue_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -127,4 +127,4 @@ TEST_F(LogQueueTest, CloseWakesTheOutput) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::log_queue_test

@@ -35,7 +35,7 @@
 #include "tests/net/model_cluster.h"
 #include "tests/net/model_node.h"
 
-namespace lignum {
+namespace lignum::logger_test {
 namespace {
 
 using net::ModelCluster;
@@ -359,4 +359,4 @@ TEST(SpdlogSinkTest, StoresSpdlogRecords) {
 // NOLINTEND(modernize-use-designated-initializers)
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::logger_test

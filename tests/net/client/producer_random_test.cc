@@ -23,7 +23,7 @@
 #include "tests/net/client_simulation.h"
 #include "tests/support/stress.h"
 
-namespace lignum::net {
+namespace lignum::net::producer_random_test {
 namespace {
 
 constexpr std::uint32_t kShards = 3;
@@ -222,4 +222,4 @@ TEST(ProducerInfoTest, SequencesWrap) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::producer_random_test

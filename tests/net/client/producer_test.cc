@@ -31,7 +31,7 @@
 #include "storage/format/record_batch.h"
 #include "tests/net/model_cluster.h"
 
-namespace lignum::net {
+namespace lignum::net::producer_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -905,4 +905,4 @@ TEST(Producer, AnErrorMentionsTheDeadlineOnce) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::producer_test

@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
-namespace lignum::net {
+namespace lignum::net::tail_last_test {
 namespace {
 
 constexpr WallTime kNow{1'000'000 * kHour};
@@ -179,4 +179,4 @@ TEST(LastRecordsSearch, AgreesWithFullScan) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tail_last_test

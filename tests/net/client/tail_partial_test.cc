@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "tests/net/client/tail_fixture.h"
 
-namespace lignum::net::tail_world {
+namespace lignum::net::tail_world::tail_partial_test {
 namespace {
 
 // The stream "six" has two shards in each of three groups. Those of the last group are silent.
@@ -108,4 +108,4 @@ TEST(MissingShardsTest, LongListIsAbbreviatedButCounted) {
 }
 
 }  // namespace
-}  // namespace lignum::net::tail_world
+}  // namespace lignum::net::tail_world::tail_partial_test

@@ -16,7 +16,7 @@
 #include "raft/base/types.h"
 #include "tests/net/client/tail_fixture.h"
 
-namespace lignum::net::tail_world {
+namespace lignum::net::tail_world::tail_scan_test {
 namespace {
 
 using TailScanTest = TailTest;
@@ -142,4 +142,4 @@ TEST_P(TailScanTest, SilentGroupsFailAfterOneTimeout) {
 }
 
 }  // namespace
-}  // namespace lignum::net::tail_world
+}  // namespace lignum::net::tail_world::tail_scan_test

@@ -21,7 +21,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
-namespace lignum::net {
+namespace lignum::net::tail_shard_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -213,4 +213,4 @@ TEST_F(ReadAhead, DiscardsAReplyThatExceedsItsMemory) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tail_shard_test

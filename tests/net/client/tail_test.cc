@@ -30,7 +30,7 @@
 #include "tests/net/client_simulation.h"
 #include "tests/support/stress.h"
 
-namespace lignum::net {
+namespace lignum::net::tail_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -944,4 +944,4 @@ TEST_P(TailTest, SearchReportsCorruptionInALaterRangeAfterTheRecordsBeforeIt) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tail_test

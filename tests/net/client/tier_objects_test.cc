@@ -36,7 +36,7 @@
 #include "storage/log/segment.h"
 #include "storage/object/object_store.h"
 
-namespace lignum::net {
+namespace lignum::net::tier_objects_test {
 namespace {
 
 class TierObjects : public testing::Test {
@@ -406,4 +406,4 @@ TEST_F(TierObjects, BackupNeedsAllItsKeys) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tier_objects_test

@@ -28,7 +28,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/format/log_position.h"
 
-namespace lignum::net {
+namespace lignum::net::peer_codec_test {
 namespace {
 
 constexpr GroupIncarnation kGroup{77};
@@ -544,4 +544,4 @@ TEST(RaftCodecTest, RepairSnapshotFileRoundTripsAndIsValidated) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::peer_codec_test

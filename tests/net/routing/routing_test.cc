@@ -22,7 +22,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
-namespace lignum::net {
+namespace lignum::net::routing_test {
 namespace {
 
 std::vector<GroupId> groups_up_to(std::uint32_t last) {
@@ -264,4 +264,4 @@ TEST(RoutingTable, IsEmptyAtFirst) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::routing_test

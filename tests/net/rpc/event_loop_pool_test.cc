@@ -13,7 +13,7 @@
 
 #include "raft/base/mutex.h"
 
-namespace lignum::net {
+namespace lignum::net::event_loop_pool_test {
 namespace {
 
 using std::chrono::microseconds;
@@ -93,4 +93,4 @@ TEST_P(ReactorsTest, PostWakesIdleReactor) {
 INSTANTIATE_TEST_SUITE_P(Spin, ReactorsTest, testing::Values(microseconds(0), microseconds(50)));
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::event_loop_pool_test

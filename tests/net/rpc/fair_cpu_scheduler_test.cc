@@ -12,7 +12,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/time.h"
 
-namespace lignum::net {
+namespace lignum::net::fair_cpu_scheduler_test {
 namespace {
 
 class TurnSchedulerTest : public testing::Test {
@@ -76,4 +76,4 @@ TEST_F(TurnSchedulerTest, TheDebtOfAPreemptedTurnIsLimited) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::fair_cpu_scheduler_test

@@ -26,7 +26,7 @@
 #include "tests/net/rpc_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::net {
+namespace lignum::net::hostile_client_test {
 namespace {
 
 using Buffer = std::vector<std::byte>;
@@ -241,4 +241,4 @@ TEST_F(RpcHostileTest, ThousandsOfPartialMessagesUseLittleMemory) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::hostile_client_test

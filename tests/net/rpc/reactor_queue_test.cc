@@ -18,7 +18,7 @@
 
 #include "net/rpc/event_loop_pool.h"
 
-namespace lignum::net {
+namespace lignum::net::reactor_queue_test {
 namespace {
 
 TEST(ReactorQueue, ReadyHandlersRunBeforeTheTasksThatTheyPost) {
@@ -101,4 +101,4 @@ TEST(ReactorQueue, StopDestroysTheRestOfTheRoundWithoutRunningIt) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::reactor_queue_test

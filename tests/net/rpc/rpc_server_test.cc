@@ -37,7 +37,7 @@
 #include "tests/net/raw_client.h"
 #include "tests/net/rpc_fixture.h"
 
-namespace lignum::net {
+namespace lignum::net::rpc_server_test {
 namespace {
 
 using std::chrono::milliseconds;
@@ -401,4 +401,4 @@ TEST_F(RpcServerTest, SpreadsConnectionsOverReactors) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::rpc_server_test

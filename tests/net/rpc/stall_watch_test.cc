@@ -13,7 +13,7 @@
 #include "net/rpc/event_loop_pool.h"
 #include "raft/base/time.h"
 
-namespace lignum::net {
+namespace lignum::net::stall_watch_test {
 namespace {
 
 void use_cpu_until(const std::function<bool()>& done) {
@@ -69,4 +69,4 @@ TEST(StallWatchDeathTest, AbortsStalledThreadIfRequested) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::stall_watch_test

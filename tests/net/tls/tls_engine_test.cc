@@ -27,7 +27,7 @@
 #include "raft/base/types.h"
 #include "tests/net/tls_fixture.h"
 
-namespace lignum::net {
+namespace lignum::net::tls_engine_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -216,4 +216,4 @@ TEST(TlsEngine, BoundsUnsentOutput) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tls_engine_test

@@ -26,7 +26,7 @@
 #include "raft/base/time.h"
 #include "tests/net/tls_fixture.h"
 
-namespace lignum::net {
+namespace lignum::net::tls_session_test {
 namespace {
 
 using Buffer = std::vector<std::byte>;
@@ -377,4 +377,4 @@ TEST_F(TlsSessionTest, RejectsInvalidCertificate) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::tls_session_test

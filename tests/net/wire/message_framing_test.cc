@@ -24,7 +24,7 @@
 #include "raft/base/payload.h"
 #include "storage/format/byte_order.h"
 
-namespace lignum::net {
+namespace lignum::net::message_framing_test {
 namespace {
 
 using Buffer = std::vector<std::byte>;
@@ -329,4 +329,4 @@ TEST(Message, AQuietConnectionKeepsASmallChunk) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::message_framing_test

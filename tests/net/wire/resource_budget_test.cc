@@ -21,7 +21,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
 
-namespace lignum::net {
+namespace lignum::net::resource_budget_test {
 namespace {
 
 class BudgetTest : public testing::Test {
@@ -227,4 +227,4 @@ TEST(LoginSlotsTest, OldestConnectionIsEvictedForSlotsAndForBytes) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::resource_budget_test

@@ -28,7 +28,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 
-namespace lignum::net {
+namespace lignum::net::server_session_test {
 namespace {
 
 using Buffer = std::vector<std::byte>;
@@ -553,4 +553,4 @@ TEST_F(ServerSessionTest, DrainCompletesOutstandingAndRefusesNewRequests) {
 }
 
 }  // namespace
-}  // namespace lignum::net
+}  // namespace lignum::net::server_session_test

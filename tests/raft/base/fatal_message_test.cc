@@ -8,7 +8,7 @@
 
 #include "raft/base/check.h"
 
-namespace lignum {
+namespace lignum::fatal_message_test {
 namespace {
 
 void write_marked(std::string_view text) {
@@ -38,4 +38,4 @@ TEST(FatalMessageDeathTest, DefaultsToStderr) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::fatal_message_test

@@ -8,7 +8,7 @@
 
 #include "raft/base/random.h"
 
-namespace lignum {
+namespace lignum::random_test {
 namespace {
 
 // Reference values for xoshiro256** seeded by splitmix64(1), computed independently.
@@ -67,4 +67,4 @@ TEST(RandomDeathTest, BelowZeroAborts) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::random_test

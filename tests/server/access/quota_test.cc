@@ -22,7 +22,7 @@
 #include "server/process/access_log.h"
 #include "server/process/logging.h"
 
-namespace lignum::server {
+namespace lignum::server::quota_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -199,4 +199,4 @@ TEST_F(AccessLogTest, LimitsLinesFromUnauthenticatedClients) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::quota_test

@@ -15,7 +15,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::token_test {
 namespace {
 
 using testing::code_of;
@@ -70,4 +70,4 @@ TEST_F(Token, JoinWithoutTokenIsLocalAndGetsOnlyThePathOfTheFile) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::token_test

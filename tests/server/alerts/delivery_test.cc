@@ -29,7 +29,7 @@
 #include "server/state/meta/rule_table.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::delivery_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -341,4 +341,4 @@ TEST_F(DeliveryTest, DeletedRulesOfOneOwnerDoNotDisplaceThoseOfAnother) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::delivery_test

@@ -29,7 +29,7 @@
 #include "tests/server/alerts/simulation.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::evaluator_random_test {
 namespace {
 
 // A series, a time, and whether it began or ceased to fire then.
@@ -290,4 +290,4 @@ TEST(EvaluatorRandom, HistoryEqualsBacktestUnderFaults) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::evaluator_random_test

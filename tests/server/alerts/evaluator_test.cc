@@ -33,7 +33,7 @@
 #include "storage/query/query.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::evaluator_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -413,4 +413,4 @@ TEST(QuerySetTest, EvaluatesOnlyQueriesWhoseWordOccurs) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::evaluator_test

@@ -16,7 +16,7 @@
 #include "storage/query/exec/sink.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::interval_sink_test {
 namespace {
 
 TEST(IntervalSink, NeverReportsPartOfABlock) {
@@ -48,4 +48,4 @@ TEST(IntervalSink, NeverReportsPartOfABlock) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::interval_sink_test

@@ -23,7 +23,7 @@
 #include "storage/format/feature_level.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::missed_records_test {
 namespace {
 
 using ::testing::Contains;
@@ -440,4 +440,4 @@ TEST_F(MissedRecordsTest, FirstFeatureLevelStoresNoNewFields) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::missed_records_test

@@ -26,7 +26,7 @@
 #include "server/process/outbound_http.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::notification_test {
 namespace {
 
 using ::testing::Each;
@@ -315,4 +315,4 @@ TEST_F(NotificationTest, SlowReadsDelayAHundredRulesByTwoSecondsAndOthersNotAtAl
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::notification_test

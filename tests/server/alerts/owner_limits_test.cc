@@ -24,7 +24,7 @@
 #include "storage/query/condition.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::owner_limits_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -258,4 +258,4 @@ TEST_F(OwnerLimitsTest, ScanMergesExcessSeriesOfMetricExactly) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::owner_limits_test

@@ -17,7 +17,7 @@
 #include "server/alerts/state_log.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::redactor_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -143,4 +143,4 @@ TEST_F(RedactionTest, FindsTextInFormsThatRulesStore) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::redactor_test

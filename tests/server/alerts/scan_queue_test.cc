@@ -13,7 +13,7 @@
 #include "net/proto/rules.pb.h"
 #include "server/alerts/scan.h"
 
-namespace lignum::server::alerts {
+namespace lignum::server::alerts::scan_queue_test {
 namespace {
 
 Scan scan_of(const std::string& owner) {
@@ -70,4 +70,4 @@ TEST(ScanQueue, ClearDropsScansButKeepsCountingReads) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts
+}  // namespace lignum::server::alerts::scan_queue_test

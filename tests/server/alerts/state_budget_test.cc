@@ -24,7 +24,7 @@
 #include "storage/format/feature_level.h"
 #include "tests/server/alerts/simulation.h"
 
-namespace lignum::server::alerts::model {
+namespace lignum::server::alerts::model::state_budget_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -276,4 +276,4 @@ TEST_F(StateBudgetTest, BacktestOmitsOldestIntervalsIfTheirLabelsAreLarge) {
 }
 
 }  // namespace
-}  // namespace lignum::server::alerts::model
+}  // namespace lignum::server::alerts::model::state_budget_test

@@ -32,7 +32,7 @@
 #include "tests/net/raw_client.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::app_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -342,4 +342,4 @@ TEST_F(AppTest, AppendsPortToRedirectedStdout) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::app_test

@@ -21,7 +21,7 @@
 #include "storage/node/identity_file.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::join_test {
 namespace {
 
 // A member that loses its quorum during the first join request, and accepts the second.
@@ -77,4 +77,4 @@ TEST(JoinCluster, UsesFreshIncarnationAndRetriesAfterAnUnknownOutcome) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::join_test

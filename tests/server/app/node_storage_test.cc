@@ -14,7 +14,7 @@
 #include "tests/support/errc_of.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::node_storage_test {
 namespace {
 
 std::map<std::string, std::string> all(storage::StateStore& store) {
@@ -53,4 +53,4 @@ TEST(NodeStorage, RecreatedDatabaseRequiresFullCheckpoint) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::node_storage_test

@@ -28,7 +28,7 @@
 #include "server/settings/options.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::recover_command_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -190,4 +190,4 @@ TEST_F(RecoverCommand, RejectsRecoveryOfSingleNodeCluster) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::recover_command_test

@@ -28,7 +28,7 @@
 #include "storage/object/store_url.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::backup_schedule_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -201,4 +201,4 @@ TEST(StoreUrl, RejectsUnsupportedOrAmbiguousUrls) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::backup_schedule_test

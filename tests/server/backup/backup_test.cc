@@ -42,7 +42,7 @@
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::backup_test {
 namespace {
 
 using net::BackupResult;
@@ -967,4 +967,4 @@ TEST_F(BackupTest, ContainsExpectedKindsOfStatePairs) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::backup_test

@@ -46,7 +46,7 @@
 #include "tests/server/dense_batch.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::publish_test {
 namespace {
 
 using jepsen::MemoryStore;
@@ -714,4 +714,4 @@ TEST_F(PublishTest, TrimmedBundlesLeaveTheTier) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::publish_test

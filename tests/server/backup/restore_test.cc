@@ -60,7 +60,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::restore_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -923,4 +923,4 @@ TEST_F(RestoreCommand, LogdRejectsIncompleteRestore) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::restore_test

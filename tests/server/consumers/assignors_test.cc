@@ -15,7 +15,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 
-namespace lignum::server {
+namespace lignum::server::assignors_test {
 namespace {
 
 // Returns the shards of each member, such as "1/0 1/1 | 2/0".
@@ -147,4 +147,4 @@ TEST(Assignors, UniformMovesTheFewestShards) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::assignors_test

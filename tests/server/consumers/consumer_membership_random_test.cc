@@ -35,7 +35,7 @@
 #include "raft/base/time.h"
 #include "server/consumers/consumer_membership.h"
 
-namespace lignum::server {
+namespace lignum::server::consumer_membership_random_test {
 namespace {
 
 constexpr std::int32_t kSessionMs = 4000;
@@ -415,4 +415,4 @@ TEST(MembershipHistory, PreservesInvariantsAndStabilizes) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::consumer_membership_random_test

@@ -16,7 +16,7 @@
 #include "raft/base/time.h"
 #include "server/consumers/consumer_membership.h"
 
-namespace lignum::server {
+namespace lignum::server::consumer_membership_test {
 namespace {
 
 JoinParams join_request_of(const std::string& id,
@@ -203,4 +203,4 @@ TEST_F(MembershipTest, TheNumberOfMembersIsLimited) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::consumer_membership_test

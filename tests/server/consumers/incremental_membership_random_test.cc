@@ -36,7 +36,7 @@
 #include "server/consumers/incremental_membership.h"
 #include "tests/server/consumers/fake_streams.h"
 
-namespace lignum::server {
+namespace lignum::server::incremental_membership_random_test {
 namespace {
 
 // How often the runs have met each case.
@@ -370,4 +370,4 @@ TEST(IncrementalMembershipHistory, PreservesInvariantsAndConverges) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::incremental_membership_random_test

@@ -20,7 +20,7 @@
 #include "server/consumers/consumer_membership.h"
 #include "tests/server/consumers/fake_streams.h"
 
-namespace lignum::server {
+namespace lignum::server::incremental_membership_test {
 namespace {
 
 SortedShards shards_of_first(const std::vector<std::uint32_t>& numbers) {
@@ -268,4 +268,4 @@ TEST_F(Incremental, IsOverOnceTheLastLeaveIsStored) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::incremental_membership_test

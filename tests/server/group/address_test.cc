@@ -15,7 +15,7 @@
 #include "server/group/router.h"
 #include "tests/server/cluster_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::address_test {
 namespace {
 
 class MetadataAddresses : public testing::ClusterTest {
@@ -81,4 +81,4 @@ TEST_F(MetadataAddresses, RecordsHelloAfterDiskSpaceIsFreed) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::address_test

@@ -21,7 +21,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::age_retention_test {
 namespace {
 
 using testing::ClusterTest;
@@ -292,4 +292,4 @@ TEST_F(ClusterAge, MajorityOfClocksDeterminesDowntime) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::age_retention_test

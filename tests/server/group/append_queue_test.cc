@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "server/group/requests.h"
 
-namespace lignum::server {
+namespace lignum::server::append_queue_test {
 namespace {
 
 constexpr ShardKey kOpening{.stream = StreamId(1), .shard = ShardNumber(1)};
@@ -98,4 +98,4 @@ TEST_F(AppendQueueTest, SweepRemovesLateAndAbandonedAppendsAndClearTheRest) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::append_queue_test

@@ -23,7 +23,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::clock_skew_test {
 namespace {
 
 using testing::append_request;
@@ -163,4 +163,4 @@ TEST_F(ClusterTest, MembershipChangeGetsAppendTimeBeforeNextProposal) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::clock_skew_test

@@ -9,7 +9,7 @@
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
 
-namespace lignum::server {
+namespace lignum::server::cluster_bootstrap_test {
 namespace {
 
 using testing::HasSubstr;
@@ -98,4 +98,4 @@ TEST(ClusterBootstrap, IsNotEmptyWhileJoiningAndTriesEachMember) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::cluster_bootstrap_test

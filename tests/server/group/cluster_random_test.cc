@@ -26,7 +26,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::cluster_random_test {
 namespace {
 
 using testing::append_request;
@@ -268,4 +268,4 @@ TEST(ClusterRandomTest, ReplicasConvergeThroughSnapshots) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::cluster_random_test

@@ -35,7 +35,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::cluster_test {
 namespace {
 
 using testing::append_request;
@@ -534,4 +534,4 @@ TEST_F(ClusterTest, ProducerIdsIncreaseAcrossLeaderChanges) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::cluster_test

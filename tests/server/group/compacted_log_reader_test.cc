@@ -15,7 +15,7 @@
 #include "server/group/requests.h"
 #include "server/state/shard/compaction_state.h"
 
-namespace lignum::server {
+namespace lignum::server::compacted_log_reader_test {
 namespace {
 
 // The shard had this many batches of one record each.
@@ -76,4 +76,4 @@ TEST(FindCompacted, TimeAtAnOffsetIsThatOfTheNextRecordThatRemains) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::compacted_log_reader_test

@@ -27,7 +27,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::compactor_test {
 namespace {
 
 class CompactorTest : public ::testing::Test {
@@ -210,4 +210,4 @@ TEST_F(CompactorTest, RetentionIsRefusedAlsoTogetherWithTopicSettings) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::compactor_test

@@ -30,7 +30,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/server/single_node_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::corruption_test {
 namespace {
 
 using jepsen::DiskOp;
@@ -253,4 +253,4 @@ TEST_F(CorruptionTest, DoesNotAcknowledgeWritesToRemovedFiles) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::corruption_test

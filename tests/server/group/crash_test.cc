@@ -32,7 +32,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server {
+namespace lignum::server::crash_test {
 namespace {
 
 using jepsen::CrashModel;
@@ -324,4 +324,4 @@ TEST(NodeCrash, DetectsAckBeforeFlush) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::crash_test

@@ -35,7 +35,7 @@
 #include "tests/server/single_node_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server {
+namespace lignum::server::disk_fault_test {
 namespace {
 
 using jepsen::DiskFault;
@@ -389,4 +389,4 @@ TEST_F(FullDisk, AcceptsDeletionAfterTrimsExhaustReserve) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::disk_fault_test

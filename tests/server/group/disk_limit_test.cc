@@ -10,7 +10,7 @@
 #include "raft/base/types.h"
 #include "storage/log/log_accounting.h"
 
-namespace lignum::server {
+namespace lignum::server::disk_limit_test {
 namespace {
 
 constexpr GroupId kReporter(1);
@@ -104,4 +104,4 @@ TEST(DiskLimitTest, CopyCountsOnceTheDiskHasStayedFull) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::disk_limit_test

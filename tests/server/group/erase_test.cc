@@ -39,7 +39,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::erase_test {
 namespace {
 
 using ::testing::Contains;
@@ -611,4 +611,4 @@ TEST_F(EraseTest, RestartDoesNotPostponeThePurgeOfDeletedRecords) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::erase_test

@@ -40,7 +40,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::eviction_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -938,4 +938,4 @@ TEST(EvictionPolicy, CompactedAndInternalStreamsAreNeverEvictable) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::eviction_test

@@ -23,7 +23,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::feature_level_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -255,4 +255,4 @@ TEST_P(FeatureLevelTest, RequestForALaterReleaseIsRefusedInsteadOfHalfUnderstood
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::feature_level_test

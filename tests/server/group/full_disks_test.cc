@@ -25,7 +25,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::full_disks_test {
 namespace {
 
 using testing::append_request;
@@ -326,4 +326,4 @@ TEST_F(ClusterTest, ReadThatClosesTimeIsRedirectedToLeader) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::full_disks_test

@@ -11,7 +11,7 @@
 #include "server/group/membership_reconciler.h"
 #include "tests/server/cluster_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::leader_spread_test {
 namespace {
 
 using testing::ClusterTest;
@@ -69,4 +69,4 @@ TEST_F(Spread, PreferredLeaderReturnsAfterRestart) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::leader_spread_test

@@ -38,7 +38,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::lost_quorum_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -695,4 +695,4 @@ TEST(RecoveryReportTest, RejectsModifiedLine) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::lost_quorum_test

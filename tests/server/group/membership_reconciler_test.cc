@@ -11,7 +11,7 @@
 #include "raft/core.h"
 #include "raft/membership.h"
 
-namespace lignum::server {
+namespace lignum::server::membership_reconciler_test {
 namespace {
 
 constexpr std::uint64_t kLagMax = 100;
@@ -121,4 +121,4 @@ TEST(MembershipReconciler, RemovesNoVoterIfFewerThanThreeAreDesired) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::membership_reconciler_test

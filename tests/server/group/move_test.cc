@@ -34,7 +34,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::move_test {
 namespace {
 
 using testing::code_of;
@@ -499,4 +499,4 @@ TEST_F(Balance, WithdrawsStalledMove) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::move_test

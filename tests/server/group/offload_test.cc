@@ -41,7 +41,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::offload_test {
 namespace {
 
 struct StoreHealth {
@@ -482,4 +482,4 @@ TEST_F(OffloadTest, FullDisksTakeALargePublicationWhileProducersRetry) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::offload_test

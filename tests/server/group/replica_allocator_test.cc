@@ -34,7 +34,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::replica_allocator_test {
 namespace {
 
 using testing::ClusterTest;
@@ -377,4 +377,4 @@ TEST_P(ShrinkTest, ThreeNodesBecomeOneAndKeepEveryAcknowledgedRecord) {
 INSTANTIATE_TEST_SUITE_P(Crashes, ShrinkTest, ::testing::Range<std::size_t>(0, 30));
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::replica_allocator_test

@@ -16,7 +16,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/server/single_node_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::resource_exhaustion_test {
 namespace {
 
 using testing::append_request;
@@ -153,4 +153,4 @@ TEST_F(ResourceExhaustionTest, RejectsAppendsWhileOutOfFileDescriptors) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::resource_exhaustion_test

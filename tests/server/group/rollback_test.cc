@@ -25,7 +25,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/server/single_node_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::rollback_test {
 namespace {
 
 using testing::append_request;
@@ -173,4 +173,4 @@ TEST_F(RollbackTest, RejectsReaderOfLostHistoryAsLogGrows) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::rollback_test

@@ -38,7 +38,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::shard_matrix_test {
 namespace {
 
 // The shard has six records, each in a batch of its own. Most conditions affect the first three, so
@@ -447,4 +447,4 @@ TEST_F(DroppedShardMatrix, DroppedAlthoughTheMetadataListsIt) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::shard_matrix_test

@@ -22,7 +22,7 @@
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::size_retention_test {
 namespace {
 
 struct Batch {
@@ -306,4 +306,4 @@ TEST(StreamSize, LimitPerShardWaitsForPlannedShards) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::size_retention_test

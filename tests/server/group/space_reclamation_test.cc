@@ -21,7 +21,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/server/single_node_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::space_reclamation_test {
 namespace {
 
 using testing::append_request;
@@ -158,4 +158,4 @@ TEST_F(SpaceTest, ReclaimsRecordsBeyondSizeLimit) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::space_reclamation_test

@@ -30,7 +30,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::tier_read_test {
 namespace {
 
 // The shard has 12 batches of two records, of which the tests offload 9: the offsets below 18.
@@ -384,4 +384,4 @@ TEST_F(TierReadTest, LookupByTimeIsNeverAheadAndCatchesUp) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::tier_read_test

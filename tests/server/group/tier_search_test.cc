@@ -45,7 +45,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::tier_search_test {
 namespace {
 
 // Three shards share 20 bundles of six batches, in 10 sublists. Shard 2 is in few of them. Batch N
@@ -363,4 +363,4 @@ TEST_F(TierSearchTest, ErasureDuringADownloadApplies) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::tier_search_test

@@ -21,7 +21,7 @@
 #include "tests/server/batches.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::truncated_log_test {
 namespace {
 
 using testing::append_request;
@@ -129,4 +129,4 @@ TEST_F(TruncatedLogTest, TornTailIsTruncatedAndReported) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::truncated_log_test

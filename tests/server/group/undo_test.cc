@@ -31,7 +31,7 @@
 #include "tests/server/move_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::testing {
+namespace lignum::server::testing::undo_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -282,4 +282,4 @@ TEST(AcceptedDiskLimit, FallsOnlyWithAMajorityAndIfAllLogsFit) {
 }
 
 }  // namespace
-}  // namespace lignum::server::testing
+}  // namespace lignum::server::testing::undo_test

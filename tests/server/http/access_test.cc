@@ -25,7 +25,7 @@
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::access_test {
 namespace {
 
 using ::testing::AllOf;
@@ -244,4 +244,4 @@ TEST(RecentLines, LookupIsScopedToStream) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::access_test

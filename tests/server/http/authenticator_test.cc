@@ -31,7 +31,7 @@
 #include "server/replica/node_fitness.h"
 #include "server/service/dispatch.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::authenticator_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -211,4 +211,4 @@ TEST_F(Probes, FailWhenTheStateIsTenSecondsOld) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::authenticator_test

@@ -15,7 +15,7 @@
 #include "server/settings/options.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::certificate_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -148,4 +148,4 @@ TEST_F(CertificateManagerTest, RejectsInvalidHostName) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::certificate_test

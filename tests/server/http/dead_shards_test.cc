@@ -8,7 +8,7 @@
 #include "raft/base/types.h"
 #include "server/replica/node_fitness.h"
 
-namespace lignum::server {
+namespace lignum::server::dead_shards_test {
 namespace {
 
 TEST(DeadShardsTest, LeaderlessGroupIsAvoidedOnlyAfterTwoFailures) {
@@ -27,4 +27,4 @@ TEST(DeadShardsTest, LeaderlessGroupIsAvoidedOnlyAfterTwoFailures) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::dead_shards_test

@@ -30,7 +30,7 @@
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::http_service_test {
 namespace {
 
 namespace asio = boost::asio;
@@ -483,4 +483,4 @@ TEST_F(HttpServiceTest, ServesStatusStreamSettingsMetricsAndWebUi) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::http_service_test

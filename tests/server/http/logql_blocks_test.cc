@@ -40,7 +40,7 @@
 #include "storage/query/query.h"
 #include "tests/storage/columns/segment_builder.h"
 
-namespace lignum::logql {
+namespace lignum::logql::logql_blocks_test {
 namespace {
 
 namespace fixture = columns::fixture;
@@ -491,4 +491,4 @@ TEST(LogqlBlocks, PlainCountOpensNoBlock) {
 }
 
 }  // namespace
-}  // namespace lignum::logql
+}  // namespace lignum::logql::logql_blocks_test

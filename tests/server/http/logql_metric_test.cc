@@ -30,7 +30,7 @@
 #include "storage/query/query.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::logql {
+namespace lignum::logql::logql_metric_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -317,4 +317,4 @@ TEST(LokiNumbers, UseFullPrecisionWithoutExponent) {
 }
 
 }  // namespace
-}  // namespace lignum::logql
+}  // namespace lignum::logql::logql_metric_test

@@ -20,7 +20,7 @@
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 
-namespace lignum::logql {
+namespace lignum::logql::logql_test {
 namespace {
 
 struct Line {
@@ -520,4 +520,4 @@ TEST(Logql, ErrorReportsPosition) {
 }
 
 }  // namespace
-}  // namespace lignum::logql
+}  // namespace lignum::logql::logql_test

@@ -22,7 +22,7 @@
 #include "tests/server/http/bodies.h"
 #include "tests/server/http/sdk_bodies.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::loki_push_test {
 namespace {
 
 std::deque<PushRecord> read(std::string_view body, Encoding encoding,
@@ -185,4 +185,4 @@ TEST(LokiPush, LimitsTheDecompressedSize) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::loki_push_test

@@ -14,7 +14,7 @@
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::loki_read_test {
 namespace {
 
 namespace json = boost::json;
@@ -176,4 +176,4 @@ TEST_F(LokiReadTest, RejectsUnsupportedFunction) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::loki_read_test

@@ -20,7 +20,7 @@
 #include "raft/base/types.h"
 #include "storage/format/level.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::loki_replies_test {
 namespace {
 
 // Compares JSON, ignoring whitespace.
@@ -145,4 +145,4 @@ TEST(LokiReplies, EncodesStatsBuildInfoAndErrors) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::loki_replies_test

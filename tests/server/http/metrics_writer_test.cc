@@ -9,7 +9,7 @@
 #include "server/http/api/metrics_writer.h"
 #include "server/process/latencies.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::metrics_writer_test {
 namespace {
 
 std::string written_sample(double value) {
@@ -62,4 +62,4 @@ TEST(MetricsWriter, WritesCumulativeBuckets) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::metrics_writer_test

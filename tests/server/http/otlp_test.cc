@@ -21,7 +21,7 @@
 #include "tests/server/http/limited_memory.h"
 #include "tests/server/http/sdk_bodies.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::otlp_test {
 namespace {
 
 std::deque<PushRecord> read_export(std::string_view body, Encoding encoding,
@@ -458,4 +458,4 @@ TEST(StreamNameFrom, SanitizesArbitraryText) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::otlp_test

@@ -11,7 +11,7 @@
 
 #include "net/wire/resource_budget.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::parser_slots_test {
 namespace {
 
 TEST(ParserSlots, AccountWaitsOnlyForItsOwnRequests) {
@@ -28,4 +28,4 @@ TEST(ParserSlots, AccountWaitsOnlyForItsOwnRequests) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::parser_slots_test

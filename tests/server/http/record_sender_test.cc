@@ -25,7 +25,7 @@
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::record_sender_test {
 namespace {
 
 constexpr ShardKey kShard{.stream = StreamId(7), .shard = ShardNumber(0)};
@@ -141,4 +141,4 @@ TEST(RecordSender, ResumesAtEveryIdWithoutLossOrDuplicates) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::record_sender_test

@@ -13,7 +13,7 @@
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::repeated_push_test {
 namespace {
 
 constexpr std::string_view kPush = "/loki/api/v1/push";
@@ -143,4 +143,4 @@ TEST_F(RepeatedPushTest, ConcurrentRetriesAreStoredOnce) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::repeated_push_test

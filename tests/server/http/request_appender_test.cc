@@ -14,7 +14,7 @@
 #include "raft/base/error.h"
 #include "storage/format/decoded_record.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::request_appender_test {
 namespace {
 
 TEST(RequestAppenderTest, StuckRecordsOfOneUserLeaveSpaceForOthers) {
@@ -66,4 +66,4 @@ TEST(RequestAppenderTest, RefusedRecordIsNotChargedAndDoesNotStopItsGroup) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::request_appender_test

@@ -17,7 +17,7 @@
 #include "tests/server/http/http_client.h"
 #include "tests/server/http/http_service_fixture.h"
 
-namespace lignum::server::http {
+namespace lignum::server::http::several_threads_test {
 namespace {
 
 class SeveralThreadsTest : public HttpServiceTest {
@@ -98,4 +98,4 @@ TEST_F(SeveralThreadsTest, EveryClientFindsAStreamThatWasCreatedAgain) {
 }
 
 }  // namespace
-}  // namespace lignum::server::http
+}  // namespace lignum::server::http::several_threads_test

@@ -21,7 +21,7 @@
 #include "server/kafka/protocol/topic_messages.h"
 #include "tests/server/kafka/wire.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::codec_test {
 namespace {
 
 // These return the value that the recorder assigns to the field with this name.
@@ -595,4 +595,4 @@ TEST(KafkaCodec, LengthsAreLimited) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::codec_test

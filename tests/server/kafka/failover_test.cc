@@ -23,7 +23,7 @@
 #include "tests/server/kafka/test_client.h"
 #include "tests/server/sim_cluster.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::failover_test {
 namespace {
 
 class KafkaFailover : public testing::ClusterTest {
@@ -167,4 +167,4 @@ TEST_F(KafkaFailover, OnlyConfirmedLeaderReturnsOutOfRange) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::failover_test

@@ -21,7 +21,7 @@
 #include "tests/server/kafka/test_client.h"
 #include "tests/server/kafka/wire.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::node_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -385,4 +385,4 @@ TEST_F(KafkaNode, ReassignmentIsRefusedAndNoneIsListed) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::node_test

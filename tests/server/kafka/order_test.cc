@@ -34,7 +34,7 @@
 #include "tests/server/kafka/wire.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::order_test {
 namespace {
 
 class KafkaOrder : public ::testing::Test {
@@ -227,4 +227,4 @@ TEST_F(KafkaOrder, MovedShardKeepsTheOrderAtEveryStep) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::order_test

@@ -35,7 +35,7 @@
 #include "tests/server/kafka/test_client.h"
 #include "tests/server/kafka/wire.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::record_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -435,4 +435,4 @@ TEST_F(KafkaTimes, OneRequestSearchesManyPartitionsButNoneTwice) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::record_test

@@ -44,7 +44,7 @@
 #include "tests/server/kafka/wire.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::session_test {
 namespace {
 
 class KafkaSessions : public ::testing::Test {
@@ -997,4 +997,4 @@ TEST_F(KafkaPermissions, UserOverQuotaIsThrottledNotRejected) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::session_test

@@ -24,7 +24,7 @@
 #include "tests/server/manual_tier.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server::kafka {
+namespace lignum::server::kafka::tier_test {
 namespace {
 
 // The partition has four records, of which three are offloaded. A bundle holds two.
@@ -141,4 +141,4 @@ TEST_F(KafkaTierLoss, FetchSkipsItInAnOlderSection) {
 }
 
 }  // namespace
-}  // namespace lignum::server::kafka
+}  // namespace lignum::server::kafka::tier_test

@@ -16,7 +16,7 @@
 #include "raft/base/types.h"
 #include "server/base/env.h"
 
-namespace lignum::server {
+namespace lignum::server::clock_offset_monitor_test {
 namespace {
 
 // Nodes with given offsets from the true time, which exchange delayed messages.
@@ -134,4 +134,4 @@ TEST_F(Clocks, IgnoresStaleReadings) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::clock_offset_monitor_test

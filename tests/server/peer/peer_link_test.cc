@@ -31,7 +31,7 @@
 #include "tests/net/rpc_fixture.h"
 #include "tests/net/tls_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::peer_link_test {
 namespace {
 
 using net::eventually;
@@ -196,4 +196,4 @@ TEST_F(PeerLinkTest, UsesPlaintextWithoutProtection) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::peer_link_test

@@ -37,7 +37,7 @@
 #include "storage/io/file.h"
 #include "storage/node/identity_file.h"
 
-namespace lignum::server {
+namespace lignum::server::peer_test {
 namespace {
 
 constexpr ReplicaId kOne{.node = NodeId(1), .incarnation = NodeIncarnation(11)};
@@ -413,4 +413,4 @@ TEST(InboundSession, ConnectionsWithoutProofEndWhenTheClusterGetsUsers) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::peer_test

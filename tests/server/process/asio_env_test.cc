@@ -22,7 +22,7 @@
 #include "server/process/node_clock.h"
 #include "server/process/work_pool.h"
 
-namespace lignum::server {
+namespace lignum::server::asio_env_test {
 namespace {
 
 class AsioEnvTest : public ::testing::Test {
@@ -129,4 +129,4 @@ TEST_F(IdlePoolTest, JobWaitsForThatOfAnEarlierReplica) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::asio_env_test

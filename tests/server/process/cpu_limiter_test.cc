@@ -18,7 +18,7 @@
 #include "server/process/latencies.h"
 #include "server/process/work_pool.h"
 
-namespace lignum::server {
+namespace lignum::server::cpu_limiter_test {
 namespace {
 
 constexpr Duration kSampleWindow = 100 * kMillisecond;
@@ -206,4 +206,4 @@ TEST(CpuLimiter, ThreadMayOutliveIt) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::cpu_limiter_test

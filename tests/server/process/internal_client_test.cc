@@ -19,7 +19,7 @@
 #include "server/service/dispatch.h"
 #include "server/service/internal_client.h"
 
-namespace lignum::server {
+namespace lignum::server::internal_client_test {
 namespace {
 
 struct NodeWithoutGroups {
@@ -72,4 +72,4 @@ TEST(InternalClients, FailsWithoutFileDescriptorsAndRecovers) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::internal_client_test

@@ -20,7 +20,7 @@
 #include "server/process/logging.h"
 #include "server/settings/options.h"
 
-namespace lignum::server {
+namespace lignum::server::logging_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -120,4 +120,4 @@ TEST(FatalMessageDeathTest, AbortsEvenIfStderrIsBlocked) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::logging_test

@@ -13,7 +13,7 @@
 
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::server {
+namespace lignum::server::memory_plan_test {
 namespace {
 
 constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
@@ -182,4 +182,4 @@ TEST(MemoryPlanTest, ArenasGrowWithTheCoresIfMemoryAllows) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::memory_plan_test

@@ -7,7 +7,7 @@
 #include "raft/base/time.h"
 #include "server/base/env.h"
 
-namespace lignum::server {
+namespace lignum::server::node_clock_test {
 namespace {
 
 class ClockSteps : public testing::Test {
@@ -58,4 +58,4 @@ TEST_F(ClockSteps, SingleNodeFollowsItsClock) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::node_clock_test

@@ -6,7 +6,7 @@
 #include "server/process/outbound_http.h"
 #include "storage/text/address_range.h"
 
-namespace lignum::server {
+namespace lignum::server::outbound_test {
 namespace {
 
 TEST(AddressRangeTest, ContainsItsAddressesInEitherForm) {
@@ -81,4 +81,4 @@ TEST(OutboundPolicyTest, PermitsOnlyTheListedInternalNetworks) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::outbound_test

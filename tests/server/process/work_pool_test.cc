@@ -23,7 +23,7 @@
 #include "net/rpc/event_loop_pool.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server {
+namespace lignum::server::work_pool_test {
 namespace {
 
 void submit(WorkPool& pool, WorkPool::Item item, const std::string& account = {}) {
@@ -277,4 +277,4 @@ TEST(SerialQueue, BusyQueueDoesNotStarveOthers) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::work_pool_test

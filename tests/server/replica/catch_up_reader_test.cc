@@ -16,7 +16,7 @@
 #include "tests/server/manual_env.h"
 #include "tests/server/memory_log.h"
 
-namespace lignum::server {
+namespace lignum::server::catch_up_reader_test {
 namespace {
 
 // Tests that a rejected catch-up read is retried, unless its entries were truncated.
@@ -44,4 +44,4 @@ TEST(CatchUpReader, AbandonsReadOfTruncatedEntries) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::catch_up_reader_test

@@ -22,7 +22,7 @@
 #include "tests/server/sim_node.h"
 #include "tests/server/single_node_fixture.h"
 
-namespace lignum::server {
+namespace lignum::server::checkpoint_backlog_test {
 namespace {
 
 using testing::append_request;
@@ -146,4 +146,4 @@ TEST_F(BacklogTest, WithWorkingCheckpointsNothingIsRefused) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::checkpoint_backlog_test

@@ -8,7 +8,7 @@
 
 #include "raft/options.h"
 
-namespace lignum::server {
+namespace lignum::server::disk_watchdog_test {
 namespace {
 
 constexpr raft::Ticks kElection = 10;
@@ -72,4 +72,4 @@ TEST(DiskWatchdog, StaysStuckWhileAnyReplicaIsStuck) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::disk_watchdog_test

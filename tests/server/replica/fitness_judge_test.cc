@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "server/replica/node_fitness.h"
 
-namespace lignum::server {
+namespace lignum::server::fitness_judge_test {
 namespace {
 
 using net::Unfit;
@@ -284,4 +284,4 @@ TEST_F(Judges, AtTheFirstFeatureLevelNothingIsSentOrCompared) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::fitness_judge_test

@@ -25,11 +25,11 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::repair_fault_test {
 namespace {
 
 using testing::append_request;
-using testing::kGroup;
+using testing::kRepairGroup;
 using testing::make_batch;
 using testing::RepairTest;
 
@@ -82,11 +82,11 @@ TEST_F(RepairTest, LateReplyToEarlierRequestDoesNotEndLog) {
 TEST_F(RepairTest, KeepsNoUncommittedEntryBeforeAHole) {
   ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
-  const Index had = cluster.status_of(victim, kGroup).log_last;
+  const Index had = cluster.status_of(victim, kRepairGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(100);
-  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kRepairGroup, had));
   corrupt_record(victim, 40);
   // One for the repair, and one for the rebuild that follows it.
   std::map<bool, EntryHeader> forged;
@@ -126,7 +126,7 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
   const std::size_t other = (leads + 2) % 3;
-  const Index before = cluster.status_of(victim, kGroup).durable;
+  const Index before = cluster.status_of(victim, kRepairGroup).durable;
   int answers = 0;
   cluster.on_deliver([&](const net::PeerMessage& message) {
     if (std::holds_alternative<net::RepairReply>(message.body)) ++answers;
@@ -136,14 +136,15 @@ TEST_F(RepairTest, ALeaderWhoseFlushHangsDoesNotEndTheLogTooEarly) {
   cluster.node(leads).world.hold_flushes(true);
   const auto acknowledged = cluster.node(leads).send(
       append_request(stream, 0), make_batch(1, std::nullopt, text_of(appended++)));
-  ASSERT_TRUE(cluster.wait([&] { return cluster.status_of(victim, kGroup).durable > before; }));
+  ASSERT_TRUE(
+      cluster.wait([&] { return cluster.status_of(victim, kRepairGroup).durable > before; }));
   cluster.kill(victim);
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   ASSERT_TRUE(cluster.start(victim));
   cluster.advance(5 * kSecond);
   EXPECT_GT(answers, 0);
   EXPECT_EQ(replica(victim), nullptr)
-      << "its log ends at entry " << cluster.status_of(victim, kGroup).log_last.value();
+      << "its log ends at entry " << cluster.status_of(victim, kRepairGroup).log_last.value();
   cluster.node(leads).world.hold_flushes(false);
   cluster.on_deliver([](const net::PeerMessage&) { return true; });
   ASSERT_TRUE(cluster.wait([&] { return settled() && acknowledged->has_value(); }));
@@ -189,11 +190,11 @@ TEST_F(RepairTest, LeaderThatFindsCorruptionInSnapshotIsRepaired) {
   ASSERT_TRUE(fill_and_settle(60));
   const std::size_t leads = *leader();
   const std::size_t victim = (leads + 1) % 3;
-  const Index had = cluster.status_of(victim, kGroup).log_last;
+  const Index had = cluster.status_of(victim, kRepairGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(80);
-  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kRepairGroup, had));
   ASSERT_EQ(leader(), leads);
   corrupt_record(leads, 90);
   ASSERT_TRUE(cluster.start(victim));
@@ -219,4 +220,4 @@ TEST_F(RepairTest, PermanentReadErrorAtStartupIsRepaired) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::repair_fault_test

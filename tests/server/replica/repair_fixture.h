@@ -25,14 +25,14 @@
 
 namespace lignum::server::testing {
 
-inline constexpr std::size_t kSegment = std::size_t{128} << 10;
-inline constexpr GroupId kGroup(1);
+inline constexpr std::size_t kRepairSegment = std::size_t{128} << 10;
+inline constexpr GroupId kRepairGroup(1);
 
 class RepairTest : public ::testing::Test {
  protected:
   RepairTest() {
     EXPECT_TRUE(cluster.start_all());
-    stream = cluster.make_stream(create_request("app", 1), kGroup).value_or(0);
+    stream = cluster.make_stream(create_request("app", 1), kRepairGroup).value_or(0);
     EXPECT_NE(stream, 0U);
   }
 
@@ -62,7 +62,7 @@ class RepairTest : public ::testing::Test {
   Replica* replica(std::size_t i) {
     if (!cluster.up(i)) return nullptr;
     for (Replica* each : cluster.node(i).host().replicas()) {
-      if (each->group() == kGroup && !each->halted()) return each;
+      if (each->group() == kRepairGroup && !each->halted()) return each;
     }
     return nullptr;
   }
@@ -98,7 +98,7 @@ class RepairTest : public ::testing::Test {
     trim(100);
     return cluster.wait([&] {
       for (std::size_t i = 0; i < cluster.size(); ++i) {
-        if (cluster.status_of(i, kGroup).log_first <= Index(20)) return false;
+        if (cluster.status_of(i, kRepairGroup).log_first <= Index(20)) return false;
       }
       return settled();
     });
@@ -151,8 +151,8 @@ class RepairTest : public ::testing::Test {
                                [&](const std::string& each) { return each.contains(what); });
   }
 
-  SimCluster cluster{
-      3, SegmentStoreOptions{.segment_bytes_min = kSegment, .segment_bytes_max = kSegment}};
+  SimCluster cluster{3, SegmentStoreOptions{.segment_bytes_min = kRepairSegment,
+                                            .segment_bytes_max = kRepairSegment}};
   std::uint64_t stream = 0;
   int appended = 0;
 };

@@ -34,7 +34,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::repair_test {
 namespace {
 
 using testing::append_request;
@@ -42,7 +42,7 @@ using testing::make_batch;
 using testing::read_request;
 using testing::SimCluster;
 
-using testing::kGroup;
+using testing::kRepairGroup;
 using testing::RepairTest;
 
 TEST_F(RepairTest, RepairsCorruptionFoundAtStartup) {
@@ -149,7 +149,7 @@ TEST_F(RepairTest, ReplacementReplicaUsesFreshReadIds) {
   });
   const auto confirm = [&] {
     bool confirmed = false;
-    cluster.wait([&] { return cluster.status_of(victim, kGroup).leader.has_value(); });
+    cluster.wait([&] { return cluster.status_of(victim, kRepairGroup).leader.has_value(); });
     replica(victim)->confirm_read(cluster.now() + kSecond,
                                   [&](const auto& result) { confirmed = result.has_value(); });
     return cluster.wait([&] { return confirmed; });
@@ -356,7 +356,9 @@ TEST_F(RepairTest, AReplicaThatWasReplacedKeepsNoFilesOpen) {
   for (const char* const group : {"0", "1"}) {
     SCOPED_TRACE(group);
     const bool metadata = group[0] == '0';
-    const auto sits_there = [&] { return cluster.replica(victim, metadata ? kMetaGroup : kGroup); };
+    const auto sits_there = [&] {
+      return cluster.replica(victim, metadata ? kMetaGroup : kRepairGroup);
+    };
     Replica* const before = sits_there();
     if (metadata) {
       before->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
@@ -464,7 +466,7 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
   for (int i = 0; i < 50 && asked == 0; ++i) cluster.advance(10 * kMillisecond);
   cluster.advance(10 * kMillisecond);
   EXPECT_GT(asked, 0);
-  EXPECT_EQ(cluster.status_of(leads, kGroup).role, raft::Role::kLeader);
+  EXPECT_EQ(cluster.status_of(leads, kRepairGroup).role, raft::Role::kLeader);
   EXPECT_EQ(received, 0);
   cluster.heal();
   ASSERT_TRUE(settle());
@@ -478,11 +480,11 @@ TEST_F(RepairTest, UnconfirmedLeaderDoesNotReportEndOfLog) {
 TEST_F(RepairTest, RebuildsFromSnapshotIfEntriesWereCleaned) {
   ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
-  const Index had = cluster.status_of(victim, kGroup).log_last;
+  const Index had = cluster.status_of(victim, kRepairGroup).log_last;
   cluster.kill(victim);
   fill(60);
   trim(100);
-  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kRepairGroup, had));
   corrupt_record(victim, 40);
   ASSERT_NO_FATAL_FAILURE(start_and_repair(victim));
   EXPECT_TRUE(reported(victim, "is rebuilt from another member's snapshot file"));
@@ -501,12 +503,12 @@ TEST_F(RepairTest, RebuildsFromSnapshotIfEntriesWereCleaned) {
 TEST_F(RepairTest, RebuildsFromSnapshotIfLostEndWasCleaned) {
   ASSERT_TRUE(fill_and_settle(60));
   const std::size_t victim = (*leader() + 1) % 3;
-  const Index had = cluster.status_of(victim, kGroup).log_last;
+  const Index had = cluster.status_of(victim, kRepairGroup).log_last;
   cluster.kill(victim);
   cluster.cell(victim).disk->erase(segment(victim, "1", true));
   fill(60);
   trim(100);
-  ASSERT_TRUE(cluster.wait_until_cleaned(kGroup, had));
+  ASSERT_TRUE(cluster.wait_until_cleaned(kRepairGroup, had));
   ASSERT_TRUE(cluster.start(victim)) << cluster.node(victim).error;
   ASSERT_TRUE(settle());
   EXPECT_TRUE(reported(victim, "the leader no longer has log entry"));
@@ -584,7 +586,7 @@ TEST(GrownGroupRepairTest, FoundingNodeRepairsFromLaterMembers) {
     }
     return static_cast<Replica*>(nullptr);
   };
-  for (const GroupId group : {kMetaGroup, kGroup}) {
+  for (const GroupId group : {kMetaGroup, kRepairGroup}) {
     ASSERT_TRUE(cluster.wait([&] { return replica(group)->admitting(); }));
     const std::vector<raft::MemberChange> changes{{.replica = cluster.cell(1).self},
                                                   {.replica = cluster.cell(2).self}};
@@ -595,10 +597,10 @@ TEST(GrownGroupRepairTest, FoundingNodeRepairsFromLaterMembers) {
     }));
   }
   // While it serves.
-  const Replica* const before = replica(kGroup);
-  replica(kGroup)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
-  ASSERT_TRUE(cluster.wait([&] { return replica(kGroup) != nullptr; }));
-  EXPECT_NE(replica(kGroup), before);
+  const Replica* const before = replica(kRepairGroup);
+  replica(kRepairGroup)->halt_unreadable(Error(Errc::kCorrupt, "a bad frame was read"));
+  ASSERT_TRUE(cluster.wait([&] { return replica(kRepairGroup) != nullptr; }));
+  EXPECT_NE(replica(kRepairGroup), before);
   // At a start.
   ASSERT_TRUE(cluster.stop(0));
   for (const auto& file : cluster.cell(0).disk->files()) {
@@ -608,7 +610,7 @@ TEST(GrownGroupRepairTest, FoundingNodeRepairsFromLaterMembers) {
   cluster.start(0);
   ASSERT_EQ(cluster.node(0).error, "");
   EXPECT_EQ(cluster.node(0).report.repairing, 2U);
-  ASSERT_TRUE(cluster.wait([&] { return replica(kMetaGroup) && replica(kGroup); }));
+  ASSERT_TRUE(cluster.wait([&] { return replica(kMetaGroup) && replica(kRepairGroup); }));
 }
 
 // Entries that an isolated leader appended were never committed, and the other replicas have
@@ -622,9 +624,9 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
     request.set_deadline_ms(1);
     (void)cluster.call(victim, request, make_batch(1, {}, fmt::format("{:07000}-", number)));
   };
-  const Index before = cluster.status_of(victim, kGroup).log_last;
+  const Index before = cluster.status_of(victim, kRepairGroup).log_last;
   for (int number = 0; number < 5; ++number) alone(number);
-  ASSERT_GE(cluster.status_of(victim, kGroup).log_last, Index(before.value() + 3));
+  ASSERT_GE(cluster.status_of(victim, kRepairGroup).log_last, Index(before.value() + 3));
   cluster.kill(victim);
   cluster.heal();
   ASSERT_TRUE(fill_and_settle(20));
@@ -639,23 +641,24 @@ TEST_F(RepairTest, RebuildsDivergedLogFromSnapshot) {
 TEST_F(RepairTest, RebuildsAfterCopyingUncommittedEntryOfHigherTerm) {
   ASSERT_TRUE(fill_and_settle(3));
   const std::size_t victim = *leader();
-  const Index common = cluster.status_of(victim, kGroup).log_last;
+  const Index common = cluster.status_of(victim, kRepairGroup).log_last;
   cluster.on_deliver([](const net::PeerMessage& message) {
-    return message.group != kGroup || testing::raft_body<raft::AppendEntries>(message) == nullptr;
+    return message.group != kRepairGroup ||
+           testing::raft_body<raft::AppendEntries>(message) == nullptr;
   });
   for (int i = 0; i < 3; ++i) {
     auto request = append_request(stream, 0);
     request.set_deadline_ms(1);
     (void)cluster.call(victim, request, make_batch(1, {}, text_of(appended++)));
   }
-  ASSERT_EQ(cluster.status_of(victim, kGroup).durable, Index(common.value() + 3));
+  ASSERT_EQ(cluster.status_of(victim, kRepairGroup).durable, Index(common.value() + 3));
   cluster.kill(victim);
 
   // The next leader stores only its no-op entry, and only on its own disk.
   std::size_t stale = victim;
   ASSERT_TRUE(cluster.wait([&] {
     stale = (stale + 1) % 3;
-    return stale != victim && cluster.status_of(stale, kGroup).durable > common;
+    return stale != victim && cluster.status_of(stale, kRepairGroup).durable > common;
   }));
   const std::size_t other = 3 - victim - stale;
   cluster.kill(stale);
@@ -689,4 +692,4 @@ TEST_F(RepairTest, GroupStaysHaltedWithoutIntactCopy) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::repair_test

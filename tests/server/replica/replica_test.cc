@@ -35,7 +35,7 @@
 #include "tests/server/manual_env.h"
 #include "tests/server/memory_log.h"
 
-namespace lignum::server {
+namespace lignum::server::replica_test {
 namespace {
 
 using ::testing::AllOf;
@@ -493,4 +493,4 @@ TEST_F(ReplicaTest, StoppingFinishesWhatIsInFlight) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::replica_test

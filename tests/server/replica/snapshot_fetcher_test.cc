@@ -22,7 +22,7 @@
 #include "storage/io/file.h"
 #include "tests/server/manual_env.h"
 
-namespace lignum::server {
+namespace lignum::server::snapshot_fetcher_test {
 namespace {
 
 constexpr ReplicaId kFetchingReplica{.node = NodeId(1), .incarnation = NodeIncarnation(1)};
@@ -122,4 +122,4 @@ TEST_F(SnapshotFetcherTest, AcceptsLateReply) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::snapshot_fetcher_test

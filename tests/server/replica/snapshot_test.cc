@@ -42,7 +42,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::snapshot_test {
 namespace {
 
 using testing::append_request;
@@ -959,4 +959,4 @@ TEST(SnapshotTest, InstallIsAtomicUnderPowerFailure) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::snapshot_test

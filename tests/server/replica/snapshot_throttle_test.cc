@@ -21,7 +21,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::snapshot_throttle_test {
 namespace {
 
 constexpr std::size_t kThrottleChunk = std::size_t{1} << 20;
@@ -132,4 +132,4 @@ TEST_F(SharedSnapshotRate, ShortChunksCountWithTheirRealSize) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::snapshot_throttle_test

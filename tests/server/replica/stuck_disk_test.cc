@@ -24,7 +24,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::stuck_disk_test {
 namespace {
 
 using ::testing::AllOf;
@@ -342,4 +342,4 @@ TEST_F(ClusterTest, LeaderWithoutMetadataVotesForSuccessor) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::stuck_disk_test

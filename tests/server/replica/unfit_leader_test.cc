@@ -17,7 +17,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::unfit_leader_test {
 namespace {
 
 using net::Unfit;
@@ -192,4 +192,4 @@ TEST_F(UnfitLeader, ADeposedLeaderAnswersPendingAppends) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::unfit_leader_test

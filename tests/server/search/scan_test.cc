@@ -37,7 +37,7 @@
 #include "tests/server/search/searched_log.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server {
+namespace lignum::server::scan_test {
 namespace {
 
 // Each shard belongs to another stream, and every second one has moved.
@@ -355,4 +355,4 @@ TEST_F(ScanTest, OverdueStagesLeaveTheirRecordsToTheClientAndKeepTheState) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::scan_test

@@ -59,7 +59,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::server {
+namespace lignum::server::search_test {
 namespace {
 
 using storage::shard_key;
@@ -695,4 +695,4 @@ TEST_F(SearchedLog, ASearchEndsBeforeOffsetsThatAreMissing) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::search_test

@@ -40,7 +40,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::authorization_test {
 namespace {
 
 using testing::code_of;
@@ -646,4 +646,4 @@ TEST_F(Access, HelloRejectsBadKeysAndRemotePlaintext) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::authorization_test

@@ -28,7 +28,7 @@
 #include "tests/server/sim_cluster.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::balancer_test {
 namespace {
 
 using ::testing::Contains;
@@ -355,4 +355,4 @@ TEST_F(BalancerClusterTest, QuietShardsMoveOnlyAfterGroupsWereAdded) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::balancer_test

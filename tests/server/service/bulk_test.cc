@@ -25,7 +25,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::bulk_test {
 namespace {
 
 // A node with one data group and two streams of two shards.
@@ -267,4 +267,4 @@ TEST_F(BulkTest, AWatchFromATimeThatIsNotInTheJournalGetsAReset) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::bulk_test

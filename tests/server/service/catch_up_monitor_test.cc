@@ -17,7 +17,7 @@
 #include "raft/base/types.h"
 #include "server/service/removal_monitor.h"
 
-namespace lignum::server {
+namespace lignum::server::catch_up_monitor_test {
 namespace {
 
 using NodeNumbers = std::vector<std::uint32_t>;
@@ -154,4 +154,4 @@ TEST_F(Removal, NodeIsNeededUntilAllVotersAgreeThatItIsNot) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::catch_up_monitor_test

@@ -32,7 +32,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::count_read_test {
 namespace {
 
 using testing::append_request;
@@ -325,4 +325,4 @@ TEST_F(AggregateReadTest, SendsBatchWhoseStateExceedsReplyAndNoPartOfItsState) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::count_read_test

@@ -30,7 +30,7 @@
 #include "server/state/meta/user_table.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::documents_test {
 namespace {
 
 class DocumentsTest : public ::testing::Test {
@@ -300,4 +300,4 @@ TEST_F(DocumentsTest, IngestRuleIsRefusedExactlyIfAStreamWouldHaveNine) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::documents_test

@@ -26,7 +26,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::listing_test {
 namespace {
 
 using testing::create_request;
@@ -252,4 +252,4 @@ TEST(Ceilings, AreReportedOnlyWhenTheNodeNearsThem) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::listing_test

@@ -32,7 +32,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::node_test {
 namespace {
 
 using testing::append_request;
@@ -480,4 +480,4 @@ TEST_F(NodeTest, ADirectoryWithoutItsIdentityIsRefused) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::node_test

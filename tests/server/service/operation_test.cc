@@ -19,7 +19,7 @@
 #include "raft/base/types.h"
 #include "server/audit/change_details.h"
 
-namespace lignum::server {
+namespace lignum::server::operation_test {
 namespace {
 
 std::string operation_row(const wire::Request& request) {
@@ -54,4 +54,4 @@ TEST(Operation, MatchesTheRecordedDescriptions) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::operation_test

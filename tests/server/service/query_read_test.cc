@@ -13,7 +13,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::query_read_test {
 namespace {
 
 using testing::append_request;
@@ -62,4 +62,4 @@ TEST_F(QueryReadTest, InvalidQueryFiltersNothing) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::query_read_test

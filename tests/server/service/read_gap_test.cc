@@ -17,7 +17,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::read_gap_test {
 namespace {
 
 using testing::append_request;
@@ -113,4 +113,4 @@ TEST_F(ReadGapTest, LevelFilterMayOmitAllBatches) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::read_gap_test

@@ -20,7 +20,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::redirect_test {
 namespace {
 
 class Redirect : public testing::ClusterTest {
@@ -129,4 +129,4 @@ TEST_F(Redirect, FollowerThatReceivesNoMetadataLeavesTimeForAnotherNode) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::redirect_test

@@ -33,7 +33,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::request_accounting_test {
 namespace {
 
 class RequestAccounting : public testing::NodeTest {
@@ -194,4 +194,4 @@ TEST_F(RequestAccounting, ReadEndsOnceItHasRewrittenFourMebibytes) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::request_accounting_test

@@ -23,7 +23,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::request_validation_test {
 namespace {
 
 using ::testing::AllOf;
@@ -241,4 +241,4 @@ TEST_F(RequestValidationTest, RetryOfEvictedProducerIsNotAppendedAgain) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::request_validation_test

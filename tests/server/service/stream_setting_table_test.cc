@@ -11,7 +11,7 @@
 #include "server/state/meta/stream_config.h"
 #include "storage/format/feature_level.h"
 
-namespace lignum::server {
+namespace lignum::server::stream_setting_table_test {
 namespace {
 
 TEST(StreamSettingTable, EachSettingReachesTheStateAndIsReported) {
@@ -36,4 +36,4 @@ TEST(StreamSettingTable, EachSettingReachesTheStateAndIsReported) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::stream_setting_table_test

@@ -26,7 +26,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::tail_pacing_test {
 namespace {
 
 class TailPacingTest : public testing::NodeTest {
@@ -280,4 +280,4 @@ TEST(TailWakeTest, RunsAfterTasksThatTheCurrentTaskPostsLater) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::tail_pacing_test

@@ -22,7 +22,7 @@
 #include "tests/server/cluster_fixture.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::user_cluster_test {
 namespace {
 
 using testing::code_of;
@@ -158,4 +158,4 @@ TEST_F(UserCluster, FloodOfLinearizableRequestsDoesNotDisplaceOthers) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::user_cluster_test

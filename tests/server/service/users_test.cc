@@ -17,7 +17,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::users_test {
 namespace {
 
 using testing::code_of;
@@ -140,4 +140,4 @@ TEST_F(Users, AreListedInPages) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::users_test

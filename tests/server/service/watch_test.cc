@@ -17,7 +17,7 @@
 #include "tests/server/memory_node.h"
 #include "tests/server/sim_node.h"
 
-namespace lignum::server {
+namespace lignum::server::watch_test {
 namespace {
 
 using testing::code_of;
@@ -108,4 +108,4 @@ TEST(EpochWaiters, ClosedConnectionsReleaseSlots) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::watch_test

@@ -18,7 +18,7 @@
 #include "storage/format/feature_level.h"
 #include "storage/text/units.h"
 
-namespace lignum::server {
+namespace lignum::server::options_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -380,4 +380,4 @@ TEST(Options, ValuesAreOneLineOfText) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::options_test

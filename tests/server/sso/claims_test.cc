@@ -13,7 +13,7 @@
 #include "server/access/external_identity.h"
 #include "server/sso/jwt.h"
 
-namespace lignum::server::sso {
+namespace lignum::server::sso::claims_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -132,4 +132,4 @@ TEST_F(Claims, OneRoleCannotFillTheUserTable) {
 }
 
 }  // namespace
-}  // namespace lignum::server::sso
+}  // namespace lignum::server::sso::claims_test

@@ -13,7 +13,7 @@
 #include "server/access/external_identity.h"
 #include "storage/text/encoding.h"
 
-namespace lignum::server::sso {
+namespace lignum::server::sso::jwt_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -54,4 +54,4 @@ TEST(Provider, PlainHttpIsSecureOnlyOnThisMachine) {
 }
 
 }  // namespace
-}  // namespace lignum::server::sso
+}  // namespace lignum::server::sso::jwt_test

@@ -18,7 +18,7 @@
 #include "storage/format/record_batch.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::append_admission_test {
 namespace {
 
 using testing::at;
@@ -261,4 +261,4 @@ TEST_F(AdmissionTest, EmptyBatchFailsCheck) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::append_admission_test

@@ -22,7 +22,7 @@
 #include "server/state/meta/user_table.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::audit_outbox_test {
 namespace {
 
 class AuditOutboxTest : public ::testing::Test {
@@ -149,4 +149,4 @@ TEST_F(AuditOutboxTest, RecoveryAndRestoreSkipNumbersOnlyIfTheOutboxWasUsed) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::audit_outbox_test

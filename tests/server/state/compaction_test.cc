@@ -34,7 +34,7 @@
 #include "storage/format/record_batch_reader.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::server {
+namespace lignum::server::compaction_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -296,4 +296,4 @@ TEST(CompactionQueue, ServesGroupsInOrderAndDropsSilentOnes) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::compaction_test

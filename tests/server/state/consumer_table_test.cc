@@ -20,7 +20,7 @@
 #include "server/state/shard/shard_state.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::consumer_table_test {
 namespace {
 
 ShardKey shard_key(std::uint64_t stream, std::uint32_t shard) {
@@ -262,4 +262,4 @@ TEST(KafkaProducer, KnownProducerIsCheckedAgainstItsState) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::consumer_table_test

@@ -34,7 +34,7 @@
 #include "storage/text/encoding.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::meta_state_test {
 namespace {
 
 using testing::at;
@@ -530,4 +530,4 @@ TEST_F(MetaStateTest, FeatureLevelRisesOnlyIfLastHelloOfEveryMemberSupportsIt) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::meta_state_test

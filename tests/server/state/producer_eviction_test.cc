@@ -21,7 +21,7 @@
 #include "storage/format/record_batch.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::producer_eviction_test {
 namespace {
 
 using testing::at;
@@ -178,4 +178,4 @@ TEST(Eviction, RetriesNeverAppendTwice) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::producer_eviction_test

@@ -20,7 +20,7 @@
 #include "server/state/shard/producer_table.h"
 #include "storage/format/record_batch.h"
 
-namespace lignum::server {
+namespace lignum::server::producer_table_test {
 namespace {
 
 using ::testing::AllOf;
@@ -347,4 +347,4 @@ TEST(ProducerTable, RandomBatchesAndRestoresMatchTheModel) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::producer_table_test

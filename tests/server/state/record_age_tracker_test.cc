@@ -13,7 +13,7 @@
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 
-namespace lignum::server {
+namespace lignum::server::record_age_tracker_test {
 namespace {
 
 RecordAgeTracker back(const RecordAgeTracker& ages) {
@@ -122,4 +122,4 @@ TEST(RecordAgeTracker, RejectsMalformedEncoding) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::record_age_tracker_test

@@ -19,7 +19,7 @@
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 
-namespace lignum::server {
+namespace lignum::server::replica_placement_test {
 namespace {
 
 using Nodes = std::vector<PlacementNode>;
@@ -397,4 +397,4 @@ TEST(GroupsThatFit, AreLimitedByTheSmallZones) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::replica_placement_test

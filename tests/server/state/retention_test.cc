@@ -15,7 +15,7 @@
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
 
-namespace lignum::server {
+namespace lignum::server::retention_test {
 namespace {
 
 constexpr WallTime at_ms(std::int64_t ms) { return WallTime(ms * kMillisecond); }
@@ -136,4 +136,4 @@ TEST(Retention, NeverGoesBackwardsNorBeyondTheEnd) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::retention_test

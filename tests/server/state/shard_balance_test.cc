@@ -14,7 +14,7 @@
 #include "server/state/meta/placement.h"
 #include "server/state/meta/shard_balance.h"
 
-namespace lignum::server {
+namespace lignum::server::shard_balance_test {
 namespace {
 
 constexpr double kMebibyte = 1 << 20;
@@ -192,4 +192,4 @@ TEST(DiskRebalancing, RandomClustersConverge) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::shard_balance_test

@@ -13,7 +13,7 @@
 #include "server/state/shard/shard_state.h"
 #include "server/state/shard/shard_state_codec.h"
 
-namespace lignum::server {
+namespace lignum::server::shard_layout_test {
 namespace {
 
 // Has the offsets below 6. The record at offset N was appended at the time N.
@@ -73,4 +73,4 @@ TEST(ShardLayout, StoredStateWithAnInvalidLayoutIsCorrupt) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::shard_layout_test

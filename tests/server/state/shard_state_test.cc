@@ -27,7 +27,7 @@
 #include "storage/format/record_batch.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::shard_state_test {
 namespace {
 
 using testing::at;
@@ -349,4 +349,4 @@ TEST_F(ShardStateTest, RefusesToApplyARewrittenEntry) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::shard_state_test

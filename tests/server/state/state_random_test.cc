@@ -31,7 +31,7 @@
 #include "storage/format/record_batch.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::state_random_test {
 namespace {
 
 using testing::batch_entry;
@@ -388,4 +388,4 @@ TEST(GroupHistory, EveryAdmittedEntryCanBeApplied) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::state_random_test

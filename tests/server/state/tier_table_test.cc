@@ -30,7 +30,7 @@
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/node/state_store.h"
 
-namespace lignum::server {
+namespace lignum::server::tier_table_test {
 namespace {
 
 // The shard has 100 records of 10 bytes. Record N was appended at microsecond N + 1.
@@ -259,4 +259,4 @@ TEST(TierSettingsTest, CommandsOfTheFirstReleaseKeepTheirEffect) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::tier_table_test

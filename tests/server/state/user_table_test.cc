@@ -25,7 +25,7 @@
 #include "storage/node/state_store.h"
 #include "tests/server/entries.h"
 
-namespace lignum::server {
+namespace lignum::server::user_table_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -428,4 +428,4 @@ TEST_F(UserTableTest, CorruptPairsAreRejectedOrValid) {
 }
 
 }  // namespace
-}  // namespace lignum::server
+}  // namespace lignum::server::user_table_test

@@ -13,7 +13,7 @@
 
 #include "net/wire/resource_budget.h"
 
-namespace lignum::server::syslog {
+namespace lignum::server::syslog::connection_table_test {
 namespace {
 
 class SyslogConnections : public testing::Test {
@@ -96,4 +96,4 @@ TEST_F(SyslogConnections, SenderWithMostBuffersLosesItsLargest) {
 }
 
 }  // namespace
-}  // namespace lignum::server::syslog
+}  // namespace lignum::server::syslog::connection_table_test

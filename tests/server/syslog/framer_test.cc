@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-namespace lignum::server::syslog {
+namespace lignum::server::syslog::framer_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -65,4 +65,4 @@ TEST(SyslogFramer, LongMessageIsFragmentedBetweenCharacters) {
 }
 
 }  // namespace
-}  // namespace lignum::server::syslog
+}  // namespace lignum::server::syslog::framer_test

@@ -16,7 +16,7 @@
 #include "storage/format/level.h"
 #include "storage/text/time_parser.h"
 
-namespace lignum::server::syslog {
+namespace lignum::server::syslog::message_parser_test {
 namespace {
 
 constexpr WallTime kArrival(std::chrono::sys_days(std::chrono::year(2026) / 12 / 29));
@@ -268,4 +268,4 @@ TEST(SyslogParser, ArrivalTimeKeepsTimestampAsField) {
 }
 
 }  // namespace
-}  // namespace lignum::server::syslog
+}  // namespace lignum::server::syslog::message_parser_test

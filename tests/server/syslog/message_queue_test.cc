@@ -12,7 +12,7 @@
 #include "server/syslog/counters.h"
 #include "server/syslog/message_decoder.h"
 
-namespace lignum::server::syslog {
+namespace lignum::server::syslog::message_queue_test {
 namespace {
 
 constexpr std::size_t kTestChunkBytes = std::size_t{32} << 10;
@@ -71,4 +71,4 @@ TEST(SyslogQueue, EachSenderHasOneWriterThatGetsItsMessagesInOrder) {
 }
 
 }  // namespace
-}  // namespace lignum::server::syslog
+}  // namespace lignum::server::syslog::message_queue_test

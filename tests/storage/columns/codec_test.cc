@@ -21,7 +21,7 @@
 #include "storage/columns/variable_list.h"
 #include "tests/storage/columns/segment_builder.h"
 
-namespace lignum::columns {
+namespace lignum::columns::codec_test {
 namespace {
 
 using fixture::must;
@@ -194,4 +194,4 @@ TEST(BloomFilter, HasNoFalseNegativesAndFewFalsePositives) {
 }
 
 }  // namespace
-}  // namespace lignum::columns
+}  // namespace lignum::columns::codec_test

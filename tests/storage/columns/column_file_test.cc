@@ -46,7 +46,7 @@
 #include "tests/storage/columns/segment_builder.h"
 #include "tests/support/stress.h"
 
-namespace lignum::columns {
+namespace lignum::columns::column_file_test {
 namespace {
 
 using fixture::build_batch;
@@ -685,4 +685,4 @@ TEST_F(CorruptColumnFile, ForgedPartsWithValidChecksumsDoNotCrashTheReader) {
 }
 
 }  // namespace
-}  // namespace lignum::columns
+}  // namespace lignum::columns::column_file_test

@@ -37,7 +37,7 @@
 #include "tests/storage/columns/segment_builder.h"
 #include "tests/support/stress.h"
 
-namespace lignum::columns {
+namespace lignum::columns::column_rows_test {
 namespace {
 
 using fixture::must;
@@ -334,4 +334,4 @@ TEST_F(RowsOfOneBlock, IndentedJsonIsLeftToAParser) {
 }
 
 }  // namespace
-}  // namespace lignum::columns
+}  // namespace lignum::columns::column_rows_test

@@ -33,7 +33,7 @@
 #include "tests/storage/columns/segment_builder.h"
 #include "tests/support/stress.h"
 
-namespace lignum::columns {
+namespace lignum::columns::column_search_test {
 namespace {
 
 using fixture::convert;
@@ -500,4 +500,4 @@ TEST_F(SearchOfRequests, ReturnsTheErrorOfTheMemoryCheck) {
 }
 
 }  // namespace
-}  // namespace lignum::columns
+}  // namespace lignum::columns::column_search_test

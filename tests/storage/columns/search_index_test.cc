@@ -27,7 +27,7 @@
 #include "tests/storage/columns/search_oracle.h"
 #include "tests/storage/columns/segment_builder.h"
 
-namespace lignum::columns {
+namespace lignum::columns::search_index_test {
 namespace {
 
 // Returns a segment of one shard, with one record in each batch.
@@ -153,4 +153,4 @@ TEST(ColumnCache, EvictsTheLeastRecentlyUsedFile) {
 }
 
 }  // namespace
-}  // namespace lignum::columns
+}  // namespace lignum::columns::search_index_test

@@ -17,7 +17,7 @@
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
 
-namespace lignum {
+namespace lignum::checksum_test {
 namespace {
 
 Bytes ascii_bytes(std::string_view text) { return std::as_bytes(std::span(text)); }
@@ -132,4 +132,4 @@ TEST(Chain, ValuesAreFixed) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::checksum_test

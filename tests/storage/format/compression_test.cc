@@ -13,7 +13,7 @@
 #include "storage/format/compression.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum {
+namespace lignum::compression_test {
 namespace {
 
 constexpr Codec kAll[] = {Codec::kNone, Codec::kGzip, Codec::kSnappy, Codec::kLz4, Codec::kZstd};
@@ -167,4 +167,4 @@ TEST(Compression, ReadsMultiBlockJavaSnappy) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::compression_test

@@ -10,7 +10,7 @@
 #include "raft/base/error.h"
 #include "storage/format/level.h"
 
-namespace lignum {
+namespace lignum::level_test {
 namespace {
 
 TEST(Level, EveryNumberHasAName) {
@@ -83,4 +83,4 @@ TEST(Level, FilterIsMinimumLevelOrRange) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::level_test

@@ -35,7 +35,7 @@
 #include "tests/storage/format/batch_vectors.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum {
+namespace lignum::record_batch_test {
 namespace {
 
 using Batch = std::vector<std::byte>;
@@ -547,4 +547,4 @@ TEST(RecordBatch, RejectsTimestampDeltaOverflow) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::record_batch_test

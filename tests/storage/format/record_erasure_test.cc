@@ -35,7 +35,7 @@
 #include "storage/format/record_codec.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum {
+namespace lignum::record_erasure_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -241,4 +241,4 @@ TEST(RecordErasure, RecordsThatEveryCodecExpandsAreStoredWithoutOne) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::record_erasure_test

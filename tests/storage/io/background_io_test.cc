@@ -38,7 +38,7 @@
 #include "tests/support/errc_of.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::storage {
+namespace lignum::storage::background_io_test {
 namespace {
 
 TEST(DiskPacerTest, TurnsGrowWithTheFlushAndDoNotAccumulate) {
@@ -295,4 +295,4 @@ TEST_F(BackgroundIoTest, OpenThatRacesWithAReplacementGetsAWholeFile) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::background_io_test

@@ -15,7 +15,7 @@
 #include "storage/io/file.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::disk_reserve_test {
 namespace {
 
 constexpr std::uint64_t kReserve = std::uint64_t{1} << 20;
@@ -82,4 +82,4 @@ TEST_F(DiskReserveTest, IsNotUsedForSegments) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::disk_reserve_test

@@ -14,7 +14,7 @@
 #include "raft/base/random.h"
 #include "storage/io/file.h"
 
-namespace lignum::storage {
+namespace lignum::storage::huge_page_pool_test {
 namespace {
 
 TEST(HugePagePool, BufferLiesWithinOnePage) {
@@ -63,4 +63,4 @@ TEST(HugePagePool, BuffersOfConcurrentThreadsDoNotOverlap) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::huge_page_pool_test

@@ -22,7 +22,7 @@
 #include "tests/support/errc_of.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::storage {
+namespace lignum::storage::posix_file_test {
 namespace {
 
 Bytes bytes_of(std::string_view text) { return std::as_bytes(std::span(text)); }
@@ -261,4 +261,4 @@ TEST(WriteModeSelector, CacheNeedsMoreThanASimpleMajority) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::posix_file_test

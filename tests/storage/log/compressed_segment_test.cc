@@ -49,7 +49,7 @@
 #include "tests/storage/verify/verify_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::compressed_segment_test {
 namespace {
 
 using jepsen::DiskOp;
@@ -727,4 +727,4 @@ TEST(CompressedSegmentTest, VerifyChecksCompressedSegments) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::compressed_segment_test

@@ -21,7 +21,7 @@
 #include "tests/support/errc_of.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_corruption_test {
 namespace {
 
 using jepsen::DiskFault;
@@ -237,4 +237,4 @@ TEST(LogCorruption, ManifestWithOneCopyOpensOnFullDisk) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_corruption_test

@@ -22,7 +22,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_crash_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -346,4 +346,4 @@ TEST(LogCrash, DetectsInjectedMissingDirectorySync) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_crash_test

@@ -19,7 +19,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_files_test {
 namespace {
 
 // The active segment (for reading and writing), the next segment, and the next manifest.
@@ -148,4 +148,4 @@ TEST_F(LogFiles, ReadsFailTemporarilyWithoutDescriptors) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_files_test

@@ -15,7 +15,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_flush_test {
 namespace {
 
 using jepsen::DiskOp;
@@ -192,4 +192,4 @@ TEST(LogPreallocationTest, DirectorySyncFailureIsReported) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_flush_test

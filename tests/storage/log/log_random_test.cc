@@ -20,7 +20,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_random_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -198,4 +198,4 @@ TEST(LogRandom, MatchesModelUnderRandomOperations) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_random_test

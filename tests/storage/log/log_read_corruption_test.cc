@@ -21,7 +21,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_read_corruption_test {
 namespace {
 
 using jepsen::DiskOp;
@@ -293,4 +293,4 @@ TEST_F(LogReadCorruption, ReadByIndexStopsAtCorruption) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_read_corruption_test

@@ -26,7 +26,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_rebuild_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -216,4 +216,4 @@ TEST(LogRebuildTest, APowerCutAtAnyCallLosesNothing) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_rebuild_test

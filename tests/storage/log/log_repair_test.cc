@@ -35,7 +35,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_repair_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -585,4 +585,4 @@ TEST(LogRepair, MissingActiveSegmentMakesEndUnknown) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_repair_test

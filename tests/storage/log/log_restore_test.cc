@@ -26,7 +26,7 @@
 #include "tests/support/errc_of.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::log_restore_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -231,4 +231,4 @@ TEST(LogRestore, APowerCutAtAnyCallLeavesTheOldLogOrTheNew) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::log_restore_test

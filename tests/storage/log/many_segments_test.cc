@@ -28,7 +28,7 @@
 #include "storage/log/staged_log.h"  // IWYU pragma: keep
 #include "tests/storage/log_fixture.h"
 
-namespace lignum::storage {
+namespace lignum::storage::many_segments_test {
 namespace {
 
 using testing::ElementsAre;
@@ -224,4 +224,4 @@ TEST(ManySegments, SizesOfAShardSurviveDeletionsInItsMiddle) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::many_segments_test

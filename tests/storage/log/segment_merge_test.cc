@@ -23,7 +23,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::segment_merge_test {
 namespace {
 
 // A log in which a busy shard shares its segments with a quiet one.
@@ -197,4 +197,4 @@ TEST(SegmentMerge, APowerCutAtAnyCallLosesNoRecord) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::segment_merge_test

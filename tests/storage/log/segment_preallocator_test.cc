@@ -18,7 +18,7 @@
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
 
-namespace lignum::storage {
+namespace lignum::storage::segment_preallocator_test {
 namespace {
 
 constexpr std::size_t kBytes = std::size_t{16} << 20;
@@ -178,4 +178,4 @@ TEST(SegmentPreallocator, AbandonStopsFurtherWrites) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::segment_preallocator_test

@@ -24,7 +24,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::segment_transfer_test {
 namespace {
 
 // A compressed log, and a stage for it in the empty log of another node.
@@ -201,4 +201,4 @@ TEST(SegmentTransferTest, PowerFailureLeavesTheOldLogOrTheNewOne) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::segment_transfer_test

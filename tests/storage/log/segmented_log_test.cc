@@ -34,7 +34,7 @@
 #include "storage/log/segment_frame_scanner.h"
 #include "tests/storage/log_fixture.h"
 
-namespace lignum::storage {
+namespace lignum::storage::segmented_log_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -581,4 +581,4 @@ TEST(SegmentedPreallocation, StartsNoJobAfterStop) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::segmented_log_test

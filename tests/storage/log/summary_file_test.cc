@@ -17,7 +17,7 @@
 #include "storage/log/segmented_log.h"
 #include "tests/storage/log_fixture.h"
 
-namespace lignum::storage {
+namespace lignum::storage::summary_file_test {
 namespace {
 
 class SummaryFileTest : public testing::Test {
@@ -160,4 +160,4 @@ TEST_F(SummaryFileTest, AFailedWriteKeepsTheOldFileAndIsRepeated) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::summary_file_test

@@ -31,7 +31,7 @@
 #include "tests/support/stress.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::storage {
+namespace lignum::storage::hard_state_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -511,4 +511,4 @@ TEST(HardStateFile, GroupsStoreConcurrently) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::hard_state_test

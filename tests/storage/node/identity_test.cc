@@ -19,7 +19,7 @@
 #include "tests/storage/crash_images.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::identity_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -220,4 +220,4 @@ TEST(Identity, RefusesOtherLayoutsAndContradictions) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::identity_test

@@ -15,7 +15,7 @@
 #include "storage/node/replica_list.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::replica_list_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -79,4 +79,4 @@ TEST(ReplicaList, RepairCreatesNoList) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::replica_list_test

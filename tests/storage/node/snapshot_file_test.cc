@@ -22,7 +22,7 @@
 #include "tests/storage/crash_images.h"
 #include "tests/support/errc_of.h"
 
-namespace lignum::storage {
+namespace lignum::storage::snapshot_file_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -180,4 +180,4 @@ TEST(SnapshotFile, PropagatesVisitorError) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::snapshot_file_test

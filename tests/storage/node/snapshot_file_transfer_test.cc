@@ -18,7 +18,7 @@
 #include "storage/node/snapshot_file_transfer.h"
 #include "tests/storage/crash_images.h"
 
-namespace lignum::storage {
+namespace lignum::storage::snapshot_file_transfer_test {
 namespace {
 
 using jepsen::DiskOp;
@@ -168,4 +168,4 @@ TEST(SnapshotFileTransfer, InstallsOnFullDisk) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::snapshot_file_transfer_test

@@ -33,7 +33,7 @@
 #include "tests/support/stress.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::storage {
+namespace lignum::storage::state_store_test {
 namespace {
 
 using Pairs = std::map<std::string, std::string>;
@@ -342,4 +342,4 @@ TEST(DatabaseCheck, DetectsCorruptionWithoutWriting) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::state_store_test

@@ -8,7 +8,7 @@
 #include "storage/object/ca_bundle.h"
 #include "tests/support/temporary_directory.h"
 
-namespace lignum::storage {
+namespace lignum::storage::ca_bundle_test {
 namespace {
 
 TEST(CaBundle, IsEmptyIfNoFileExists) {
@@ -32,4 +32,4 @@ TEST(CaBundle, FindsTheBundleOfEachDistribution) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::ca_bundle_test

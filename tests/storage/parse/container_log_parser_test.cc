@@ -9,7 +9,7 @@
 #include "raft/base/time.h"
 #include "storage/parse/container_log_parser.h"
 
-namespace lignum::storage {
+namespace lignum::storage::container_log_parser_test {
 namespace {
 
 constexpr WallTime kTime = wall_time(1'797'674'400'123'456);  // 2026-12-19T10:00:00.123456Z
@@ -80,4 +80,4 @@ TEST(ContainerLocation, IsParsedFromKubernetesPaths) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::container_log_parser_test

@@ -21,7 +21,7 @@
 #include "storage/parse/level_parser.h"
 #include "storage/text/time_parser.h"
 
-namespace lignum::storage {
+namespace lignum::storage::json_record_test {
 namespace {
 
 using testing::Contains;
@@ -290,4 +290,4 @@ TEST(ReadTime, MissingYearMeansMostRecentDate) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::json_record_test

@@ -15,7 +15,7 @@
 #include "storage/parse/line_parser.h"
 #include "storage/text/time_parser.h"
 
-namespace lignum::storage {
+namespace lignum::storage::line_parser_test {
 namespace {
 
 // 2026-12-21T04:00:00Z
@@ -323,4 +323,4 @@ TEST_F(LineParserTest, IgnoresColorCodes) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::line_parser_test

@@ -18,7 +18,7 @@
 #include "storage/query/query.h"
 #include "storage/query/record_source.h"
 
-namespace lignum::query {
+namespace lignum::query::fields_test {
 namespace {
 
 ReadRecord shop_record(std::string_view message, const std::vector<FieldView>& fields = {}) {
@@ -211,4 +211,4 @@ TEST(QueryMarker, HidesOnlySearchesByFieldsFromTheFirstVersion) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::fields_test

@@ -16,7 +16,7 @@
 #include "raft/base/random.h"
 #include "storage/query/query.h"
 
-namespace lignum::query {
+namespace lignum::query::match_cancellation_test {
 namespace {
 
 // A large pattern, for which RE2 needs its slow engine.
@@ -95,4 +95,4 @@ TEST(MatchGuard, AThreadWithoutAGuardHasNoLimit) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::match_cancellation_test

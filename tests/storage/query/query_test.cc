@@ -31,7 +31,7 @@
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
 
-namespace lignum::query {
+namespace lignum::query::query_test {
 namespace {
 
 using testing::Each;
@@ -615,4 +615,4 @@ TEST(TextForms, BinaryValueHasTheWordsOfItsWholeNormalizedForms) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::query_test

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-namespace lignum {
+namespace lignum::encoding_test {
 namespace {
 
 std::string json_string(std::string_view text, JsonStyle style) {
@@ -105,4 +105,4 @@ TEST(Encoding, IntegerMustFillTheTextAndFitItsType) {
 }
 
 }  // namespace
-}  // namespace lignum
+}  // namespace lignum::encoding_test

@@ -21,7 +21,7 @@
 #include "tests/storage/verify/verify_fixture.h"
 #include "tests/support/stress.h"
 
-namespace lignum::storage {
+namespace lignum::storage::verify_corruption_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -144,4 +144,4 @@ INSTANTIATE_TEST_SUITE_P(Endings, VerifyCorruptionTest,
                          ::testing::Values(Ending::kClosed, Ending::kIdle, Ending::kKilled));
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::verify_corruption_test

@@ -36,7 +36,7 @@
 #include "tests/storage/log_fixture.h"
 #include "tests/storage/verify/verify_fixture.h"
 
-namespace lignum::storage {
+namespace lignum::storage::verify_test {
 namespace {
 
 using jepsen::SimDisk;
@@ -569,4 +569,4 @@ TEST(VerifyTest, DatabaseIsVerifiedByItsOwnChecker) {
 }
 
 }  // namespace
-}  // namespace lignum::storage
+}  // namespace lignum::storage::verify_test

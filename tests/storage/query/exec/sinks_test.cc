@@ -41,7 +41,7 @@
 #include "storage/query/pipeline/stage_spec.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::sinks_test {
 namespace {
 
 constexpr std::size_t kAnySize = std::numeric_limits<std::size_t>::max();
@@ -351,4 +351,4 @@ TEST(Buckets, RoundToThreeDigitsLikeLogarithms) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::sinks_test

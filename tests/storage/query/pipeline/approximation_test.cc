@@ -17,7 +17,7 @@
 #include "storage/query/exec/distinct_sketch.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::approximation_test {
 namespace {
 
 using testing::ElementsAre;
@@ -163,4 +163,4 @@ TEST(Approximation, SortAboveBudgetReturnsPrefixOfOrder) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::approximation_test

@@ -12,7 +12,7 @@
 #include "storage/query/pipeline/stage.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::computed_fields_test {
 
 namespace {
 
@@ -121,4 +121,4 @@ TEST(ComputedFields, MaskReturnsNoRowAfterExceedingItsBudget) {
 
 }  // namespace
 
-}  // namespace lignum::query
+}  // namespace lignum::query::computed_fields_test

@@ -16,7 +16,7 @@
 #include "storage/format/level.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::patterns_test {
 namespace {
 
 using testing::ElementsAre;
@@ -213,4 +213,4 @@ TEST(PatternsStage, QueriesSelectAllCountedMessagesOfRandomBytes) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::patterns_test

@@ -22,7 +22,7 @@
 #include "storage/text/time_zone.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::pushdown_test {
 namespace {
 
 // Returns "client", "count INTERVAL_MINUTES FIELDS" or "stages".
@@ -173,4 +173,4 @@ TEST(Pushdown, StateHasDocumentedEncoding) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::pushdown_test

@@ -23,7 +23,7 @@
 #include "storage/query/pipeline/pipeline.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::random_pipeline_test {
 namespace {
 
 using Cell = std::optional<std::string>;
@@ -296,4 +296,4 @@ TEST(RandomPipeline, EqualsNaiveReferenceAlsoAfterMerging) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::random_pipeline_test

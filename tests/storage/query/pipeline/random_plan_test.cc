@@ -40,7 +40,7 @@
 #include "tests/storage/query/pipeline/reference_pipeline.h"
 #include "tests/support/stress.h"
 
-namespace lignum::query {
+namespace lignum::query::random_plan_test {
 namespace {
 
 using columns::fixture::must;
@@ -290,4 +290,4 @@ TEST(PipelineExecutor, LimitEndsInputWithItsLastRecord) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::random_plan_test

@@ -16,7 +16,7 @@
 #include "storage/query/pipeline/stage_spec.h"
 #include "storage/query/query.h"
 
-namespace lignum::query {
+namespace lignum::query::stage_parser_test {
 namespace {
 
 using testing::AllOf;
@@ -219,4 +219,4 @@ TEST(StageParser, LimitBeforeCollectingStagePreventsMerging) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::stage_parser_test

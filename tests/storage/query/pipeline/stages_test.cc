@@ -12,7 +12,7 @@
 #include "storage/text/time_zone.h"
 #include "tests/storage/query/pipeline/pipeline_runner.h"
 
-namespace lignum::query {
+namespace lignum::query::stages_test {
 namespace {
 
 using testing::ElementsAre;
@@ -195,4 +195,4 @@ TEST(PipelineReport, NamesMissingFieldsAndPatternsWithoutMatch) {
 }
 
 }  // namespace
-}  // namespace lignum::query
+}  // namespace lignum::query::stages_test
