@@ -24,9 +24,11 @@ option(LIGNUM_TESTS "Build the tests" ON)
 option(LIGNUM_FUZZ "Build the libFuzzer targets (clang)" OFF)
 set(LIGNUM_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 option(LIGNUM_MUTANTS "Patch in the deliberate bugs of jepsen/mutants; for testing only" OFF)
-option(LIGNUM_PCH "Parse widely used headers once, not in every file" OFF)
-option(LIGNUM_UNITY "Compile several sources of a library at once" OFF)
-set(LIGNUM_EDITED "" CACHE STRING "Sources to take out of their unity batches; set by ./dev")
+option(LIGNUM_PCH "Parse widely used headers once, not in every file; for ./dev lint" OFF)
+option(LIGNUM_UNITY "Compile the sources of a target together" OFF)
+set(LIGNUM_UNITY_SOURCES 24 CACHE STRING "The most sources in one unit, or 0; set by ./dev")
+set(LIGNUM_EDITED "" CACHE STRING "Sources to compile alone in a unity build; set by ./dev")
+set(LIGNUM_COLD_FLAGS "" CACHE STRING "Further compiler flags for front ends and tests")
 option(LIGNUM_COVERAGE "Count what is run, for llvm-cov" OFF)
 option(LIGNUM_STATIC "Build only logd and logctl, as static programs; set by the dist presets" OFF)
 
@@ -88,6 +90,10 @@ else()
     # In a unity build, every source looks like a header.
     -Wno-subobject-linkage)
 endif()
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND LIGNUM_UNITY AND LIGNUM_UNITY_SOURCES EQUAL 0)
+  # GCC's garbage collector takes 7 % of the time, and saves only a fifth of the memory.
+  target_compile_options(lignum_flags INTERFACE --param=ggc-min-heapsize=4194304)
+endif()
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   # On arm64, char is unsigned by default.
   target_compile_options(lignum_flags INTERFACE -fsigned-char)
@@ -118,71 +124,25 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
   target_link_options(lignum_flags INTERFACE -Wl,-z,relro,-z,now)
 endif()
 
-# Unoptimized code compiles in about half the time, so all presets but `release` optimize only where
-# the tests spend their time. Each target is compiled as one of four kinds:
+# Each target is compiled as one of three kinds (docs/design/0051-build-times.md):
 #
-#   library    optimized
-#   front_end  not optimized: command lines, protocols, process setup and other cold code
-#   test       not optimized, with GoogleTest
-#   stress     optimized, with GoogleTest: tests that would otherwise run ten times as long
-if(NOT CMAKE_BUILD_TYPE STREQUAL "Release")
-  set(lignum_front_end_options -O0)
-  set(lignum_test_options -O0)
-endif()
+#   library    with the flags of the preset: the code in which the tests spend their time
+#   front_end  also with LIGNUM_COLD_FLAGS: command lines, process setup and other cold code
+#   test       likewise, with GoogleTest
+separate_arguments(lignum_front_end_options UNIX_COMMAND "${LIGNUM_COLD_FLAGS}")
+set(lignum_test_options ${lignum_front_end_options})
 if(LIGNUM_FUZZ)
   list(APPEND lignum_library_options -fsanitize=fuzzer-no-link)
   list(APPEND lignum_front_end_options -fsanitize=fuzzer-no-link)
 endif()
 
-# Each kind has two precompiled headers. One has only third-party headers. The other adds the core
-# of the server, about 17,000 lines that nearly every file above it includes anyway. The release and
-# tsan presets verify that files compile without them.
-function(lignum_precompile name kind)
-  file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/${name}.cc CONTENT "")
-  add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/${name}.cc)
-  target_link_libraries(${name} PRIVATE lignum_flags fmt::fmt)
-  target_precompile_headers(${name} PRIVATE ${ARGN})
-  target_compile_options(${name} PRIVATE ${lignum_${kind}_options}
-    "$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
-  set_target_properties(${name} PROPERTIES
-    CXX_COMPILER_LAUNCHER "${PROJECT_SOURCE_DIR}/tests/support/precompile.sh;${PROJECT_SOURCE_DIR}")
-endfunction()
 if(LIGNUM_PCH)
-  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-    # CMake also includes the header itself, by an absolute path: ccache would then find nothing
-    # that another checkout has compiled.
-    set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -include-pch <PCH_FILE>)
-  else()
-    # Without this, ccache passes every file that uses the header to the compiler.
-    list(APPEND CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -fpch-preprocess)
-  endif()
-  # CMake would declare it a system header, which turns off the warnings in our own headers.
-  set(CMAKE_PCH_PROLOGUE "")
-  foreach(kind library front_end test stress)
-    set(headers
-      <algorithm> <array> <charconv> <chrono> <condition_variable> <cstddef> <cstdint> <deque>
-      <expected> <filesystem> <functional> <iostream> <limits> <map> <memory> <mutex> <optional>
-      <random> <ranges> <set> <span> <sstream> <string> <string_view> <thread> <tuple>
-      <unordered_map> <utility> <variant> <vector> <fmt/format.h>)
-    set(server_headers [["net/client/client.h"]] [["server/group/data/data_group.h"]]
-      [["server/group/host/group_host.h"]] [["server/group/meta/meta_group.h"]]
-      [["server/service/dispatch.h"]])
-    if(kind MATCHES "test|stress")
-      list(APPEND headers <gtest/gtest.h> <gmock/gmock.h>)
-      list(APPEND server_headers [["tests/server/sim_cluster.h"]])
-    else()
-      list(APPEND headers <google/protobuf/message.h> <google/protobuf/generated_message_util.h>
-        <google/protobuf/repeated_ptr_field.h>)
-    endif()
-    lignum_precompile(lignum_${kind}_pch ${kind} ${headers})
-    lignum_precompile(lignum_server_${kind}_pch ${kind} ${headers} ${server_headers})
-    target_link_libraries(lignum_server_${kind}_pch PRIVATE lignum_schema lignum_wire_schema)
-  endforeach()
+  include(tests/tidy/precompiled_headers.cmake)
 endif()
 
 # The linker keeps the first copy of an inline function or a template that it sees. If that came
-# from unoptimized code, the optimized libraries would call it too, and a simulated cluster would
-# take half as long again. This function therefore links all of them before the program's objects.
+# from cold code, the optimized libraries would call it too, and a simulated cluster would be
+# slower. This function therefore links all of them before the program's objects.
 function(lignum_link_optimized_first name)
   set(pending ${name})
   set(seen "")
@@ -202,97 +162,38 @@ function(lignum_link_optimized_first name)
   endwhile()
 endfunction()
 
-# Gives a target the options and the precompiled header of its kind. Link its libraries first.
+# Compiles a target as the given kind. Link its libraries first.
+#
+# In a unity build, the whole target is one translation unit, so that its headers are parsed and its
+# templates instantiated only once. Its file-local names must therefore be unique.
 function(lignum_compile_as name kind)
-  target_link_libraries(${name} PRIVATE lignum_flags)
+  target_link_libraries(${name} PRIVATE lignum_flags fmt::fmt)
   target_compile_options(${name} PRIVATE ${lignum_${kind}_options})
-  set_target_properties(${name} PROPERTIES LIGNUM_KIND ${kind})
+  set_target_properties(${name} PROPERTIES
+    LIGNUM_KIND ${kind} UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE ${LIGNUM_UNITY_SOURCES})
+  foreach(source IN LISTS LIGNUM_EDITED)
+    set_source_files_properties(${PROJECT_SOURCE_DIR}/${source} PROPERTIES
+      SKIP_UNITY_BUILD_INCLUSION ON)
+  endforeach()
   get_target_property(type ${name} TYPE)
-  if(type STREQUAL "EXECUTABLE" AND NOT CMAKE_BUILD_TYPE STREQUAL "Release")
+  if(type STREQUAL "EXECUTABLE" AND LIGNUM_COLD_FLAGS)
     lignum_link_optimized_first(${name})
   endif()
-  if(NOT LIGNUM_PCH)
-    return()
-  endif()
-  # GCC rejects the header unless fmt's macros are defined as they were when it was compiled.
-  target_link_libraries(${name} PRIVATE fmt::fmt)
-  # Targets that do not use the core of the server must not be rebuilt when its headers change.
-  get_target_property(linked ${name} LINK_LIBRARIES)
-  if("${name};${linked};" MATCHES "lignum_(group|service|kafka|http|app|simulator|runs);")
-    target_precompile_headers(${name} REUSE_FROM lignum_server_${kind}_pch)
-  else()
-    target_precompile_headers(${name} REUSE_FROM lignum_${kind}_pch)
+  if(LIGNUM_PCH)
+    lignum_use_precompiled_header(${name} ${kind})
   endif()
 endfunction()
 
-# Compiles the given sources of a target in unity batches of `size`, so their file-local names must
-# be unique. An edited source is compiled alone, in a third of the time of its batch. It keeps its
-# place in the count, so that the other batches do not change.
-function(lignum_unity name size)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_MODE GROUP)
-  set(count 0)
-  foreach(source ${ARGN})
-    math(EXPR batch "${count} / ${size}")
-    math(EXPR count "${count} + 1")
-    cmake_path(ABSOLUTE_PATH source OUTPUT_VARIABLE path)
-    cmake_path(RELATIVE_PATH path BASE_DIRECTORY ${PROJECT_SOURCE_DIR})
-    if(NOT path IN_LIST LIGNUM_EDITED)
-      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${batch})
-    endif()
-  endforeach()
-endfunction()
-
-# A static library. Sources are listed explicitly, so that the link graph is the include graph.
-# FRONT_END selects that kind.
+# A static library. FRONT_END selects that kind.
 function(lignum_library name)
   cmake_parse_arguments(ARG "FRONT_END" "" "SOURCES;PUBLIC;PRIVATE" ${ARGN})
   add_library(${name} STATIC ${ARG_SOURCES})
-  target_link_libraries(${name} PUBLIC lignum_flags ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
-  lignum_unity(${name} 32 ${ARG_SOURCES})
+  target_link_libraries(${name} PUBLIC lignum_flags fmt::fmt ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
   if(ARG_FRONT_END)
     lignum_compile_as(${name} front_end)
   else()
     lignum_compile_as(${name} library)
   endif()
-endfunction()
-
-# Adds a test to the targets `unit_tests`, `threads_tests`..., which build the tests of one label.
-function(lignum_labelled name)
-  foreach(label ${ARGN})
-    if(NOT TARGET ${label}_tests)
-      add_custom_target(${label}_tests)
-    endif()
-    add_dependencies(${label}_tests ${name})
-  endforeach()
-endfunction()
-
-# A GoogleTest executable, compiled as one unit in unity builds.
-function(lignum_test name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;LIBRARIES;LABELS" ${ARGN})
-  add_executable(${name} ${ARG_SOURCES})
-  target_link_libraries(${name} PRIVATE ${ARG_LIBRARIES} lignum_test_main)
-  lignum_unity(${name} 1000 ${ARG_SOURCES})
-  # A sanitizer doubles the cost of optimizing, and those builds are usually run only once.
-  if(stress IN_LIST ARG_LABELS AND NOT LIGNUM_SANITIZE)
-    lignum_compile_as(${name} stress)
-  else()
-    lignum_compile_as(${name} test)
-  endif()
-  set(seconds 300)
-  if(LIGNUM_SANITIZE)
-    set(seconds 1200)
-  endif()
-  gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES
-    PROPERTIES TIMEOUT ${seconds})
-  # gtest_discover_tests would keep only the first of several labels.
-  set(labels ${CMAKE_CURRENT_BINARY_DIR}/${name}_labels.cmake)
-  file(CONFIGURE OUTPUT ${labels} @ONLY CONTENT
-    "if(@name@_TESTS)
-  set_tests_properties(\${@name@_TESTS} PROPERTIES LABELS \"@ARG_LABELS@\")
-endif()
-")
-  set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${labels})
-  lignum_labelled(${name} ${ARG_LABELS})
 endfunction()
 
 add_subdirectory(raft)
@@ -307,12 +208,6 @@ add_subdirectory(server/deploy)
 if(LIGNUM_TESTS)
   enable_testing()
   find_package(GTest REQUIRED)
-  include(GoogleTest)
-  if(LIGNUM_PCH)
-    foreach(name test stress server_test server_stress)
-      target_link_libraries(lignum_${name}_pch PRIVATE GTest::gmock)
-    endforeach()
-  endif()
   add_subdirectory(tests)
 endif()
 if(LIGNUM_MUTANTS)

@@ -1,7 +1,4 @@
-# One library for each part of the net layer; sources are listed explicitly.
-
-# The wire schema. Generated headers are included as "net/proto/<name>.pb.h". `kind` is that of
-# lignum_compile_as(): only the messages of every request are worth optimizing.
+# A library of protobuf messages. Generated headers are included as "net/proto/<name>.pb.h".
 function(lignum_schema_library name kind)
   set(sources)
   foreach(proto ${ARGN})
@@ -20,75 +17,24 @@ function(lignum_schema_library name kind)
   target_include_directories(${name} SYSTEM PUBLIC
     $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/generated> $<INSTALL_INTERFACE:include/lignum>)
   target_compile_options(${name} PRIVATE -w)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${LIGNUM_UNITY})
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
   lignum_compile_as(${name} ${kind})
 endfunction()
 
 lignum_schema_library(lignum_wire_schema library
   access alerts client cluster consumers counts documents moves stream_settings)
-lignum_schema_library(lignum_peer_schema library peer)
+# The messages that the client library does not need.
+lignum_schema_library(lignum_schema library alert_log backup commands peer rules tier_head)
+target_link_libraries(lignum_schema PUBLIC lignum_wire_schema)
 
-# Cluster keys and TLS.
-lignum_library(lignum_tls
-  SOURCES
-    tls/cluster_keys.cc
-    wire/client_credentials.cc
-    tls/tls_engine.cc
-    tls/tls_session.cc
-  PUBLIC lignum_base
-  PRIVATE lignum_formats fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
-
-lignum_library(lignum_wire
-  SOURCES
-    wire/resource_budget.cc
-    wire/buffers.cc
-    wire/protocol_detector.cc
-    wire/login_slots.cc
-    wire/memory_meter.cc
-    wire/message_framing.cc
-    wire/rpc_session.cc
-    wire/server_session.cc
-    wire/session_resources.cc
-    wire/cluster_lineage.cc
-  PUBLIC lignum_base lignum_wire_schema lignum_tls
-  PRIVATE lignum_formats fmt::fmt)
-
-# Messages between nodes.
-lignum_library(lignum_peer
-  SOURCES
-    peer/peer_field_codec.cc
-    peer/peer_codec.cc
-    peer/non_raft_codec.cc
-  PUBLIC lignum_wire lignum_raft
-  PRIVATE lignum_peer_schema lignum_formats)
-
-lignum_library(lignum_rpc
-  SOURCES
-    rpc/connection.cc
-    rpc/event_loop_pool.cc
-    rpc/rpc_server.cc
-    rpc/stall_watch.cc
-    rpc/reactor_queue.cc
-    rpc/fair_cpu_scheduler.cc
-    tls/tls_server.cc
-    rpc/listener.cc
-  PUBLIC lignum_wire Boost::headers Threads::Threads
-  PRIVATE fmt::fmt OpenSSL::SSL OpenSSL::Crypto)
-
-lignum_library(lignum_probes FRONT_END
-  SOURCES rpc/probe_server.cc
-  PUBLIC lignum_base PRIVATE lignum_files lignum_text Boost::headers fmt::fmt Threads::Threads)
-
-# The client library (net/client/client.h); installed as lignum::client.
+# The client library (net/client/client.h), with the protocol, TLS and routing. It is installed as
+# lignum::client.
 lignum_library(lignum_client
   SOURCES
     client/admin/access_admin.cc
     client/admin/admin_client.cc
     client/admin/consumer_requests.cc
     client/asio_client.cc
-    wire/call.cc
-    wire/operation.cc
     client/client.cc
     client/client_core.cc
     client/client_socket.cc
@@ -97,76 +43,89 @@ lignum_library(lignum_client
     client/consumer_cursor.cc
     client/logger/log_formatter.cc
     client/logger/log_queue.cc
-    client/logger/logger.cc
     client/logger/log_record_encoding.cc
+    client/logger/logger.cc
     client/logger/sinks.cc
+    client/name_lookup.cc
     client/producer/producer.cc
     client/producer/producer_batch.cc
     client/producer/producer_shard.cc
     client/proto_convert.cc
     client/routing_cache.cc
     client/tail/blocking_tail.cc
+    client/tail/missing_shards.cc
     client/tail/start_positions.cc
     client/tail/tail_cursor.cc
-    client/tail/tail_progress.cc
     client/tail/tail_group_reads.cc
     client/tail/tail_locator.cc
     client/tail/tail_merge.cc
-    client/tail/tail_reader.cc
+    client/tail/tail_progress.cc
     client/tail/tail_read_ahead.cc
+    client/tail/tail_reader.cc
     client/tail/tail_resolver.cc
     client/tail/tail_scan.cc
     client/tail/tail_shard.cc
     client/tail/tail_start.cc
     client/tail/time_cursor_tracker.cc
-    client/tail/missing_shards.cc
-    client/name_lookup.cc
-  PUBLIC lignum_base
-  PRIVATE lignum_wire lignum_formats lignum_routing Boost::headers fmt::fmt Threads::Threads)
-add_library(lignum::client ALIAS lignum_client)
-
-lignum_schema_library(lignum_schema front_end backup commands rules tier_head)
-target_link_libraries(lignum_schema PUBLIC lignum_wire_schema)
-lignum_schema_library(lignum_alert_schema front_end alert_log)
-target_link_libraries(lignum_alert_schema PUBLIC lignum_schema)
-
-# The hash ring, the partitioner and the routing table.
-lignum_library(lignum_routing
-  SOURCES
     routing/hash_ring.cc
     routing/routing_table.cc
-  PUBLIC lignum_base
-  PRIVATE lignum_formats PkgConfig::XXHASH)
+    tls/cluster_keys.cc
+    tls/tls_engine.cc
+    tls/tls_session.cc
+    wire/buffers.cc
+    wire/call.cc
+    wire/client_credentials.cc
+    wire/cluster_lineage.cc
+    wire/login_slots.cc
+    wire/memory_meter.cc
+    wire/message_framing.cc
+    wire/operation.cc
+    wire/protocol_detector.cc
+    wire/resource_budget.cc
+    wire/rpc_session.cc
+    wire/server_session.cc
+    wire/session_resources.cc
+  PUBLIC lignum_formats lignum_wire_schema Boost::headers Threads::Threads
+  PRIVATE OpenSSL::SSL OpenSSL::Crypto PkgConfig::XXHASH)
+add_library(lignum::client ALIAS lignum_client)
 
-# Conversion between records and lines or JSON, and ingest rules.
-lignum_library(lignum_ingest
+# The server's connections, messages between nodes, and what logd and logctl build on the client:
+# ingest rules, readers, LogQL, views of the cluster and backups.
+lignum_library(lignum_net
   SOURCES
-    ingest/item_reader.cc
-    ingest/record_parser.cc
-    ingest/record_builder.cc
-    ingest/record_json.cc
-    ingest/ingest_rules.cc
-    ingest/rule_runner.cc
-  PUBLIC lignum_client lignum_parse lignum_pipeline lignum_query lignum_wire Boost::json
-  PRIVATE lignum_text fmt::fmt)
-
-# Stream readers built on the client's tail.
-lignum_library(lignum_tail
-  SOURCES
-    client/tail/event_time_tail.cc
-    client/tail/pattern_tail.cc
+    backup/backup_crypto.cc
+    backup/backup_job.cc
+    backup/backup_retention.cc
+    backup/bundle.cc
+    backup/cluster_reader.cc
+    backup/encryption_key_file.cc
+    backup/object_inventory.cc
+    backup/raft_group_backup.cc
+    backup/repository.cc
+    backup/runner.cc
+    backup/sublist.cc
+    backup/tier_publisher.cc
+    backup/tiered_group_backup.cc
+    backup/verify.cc
+    client/admin/admin_json.cc
+    client/admin/audit_chain.cc
+    client/admin/cluster_view.cc
+    client/admin/documents.cc
+    client/admin/problems.cc
     client/tail/count_table.cc
+    client/tail/event_time_tail.cc
+    client/tail/missing_field_hints.cc
+    client/tail/pattern_tail.cc
+    client/tail/pipeline_tail.cc
     client/tail/read_plan.cc
     client/tail/reverse_tail.cc
-    client/tail/missing_field_hints.cc
     client/tail/stream_selector.cc
-    client/tail/pipeline_tail.cc
-  PUBLIC lignum_client lignum_pipeline lignum_text lignum_wire Boost::json
-  PRIVATE lignum_formats lignum_query lignum_parse fmt::fmt)
-
-# LogQL, for logctl, the HTTP front end, alerts and the searches of a node.
-lignum_library(lignum_logql
-  SOURCES
+    ingest/ingest_rules.cc
+    ingest/item_reader.cc
+    ingest/record_builder.cc
+    ingest/record_json.cc
+    ingest/record_parser.cc
+    ingest/rule_runner.cc
     logql/block_stages.cc
     logql/derived_labels.cc
     logql/filter.cc
@@ -176,73 +135,35 @@ lignum_library(lignum_logql
     logql/log_query.cc
     logql/logql.cc
     logql/metric_evaluation.cc
+    logql/metric_query.cc
     logql/parser_stages.cc
     logql/planner.cc
+    logql/query_runner.cc
     logql/range_aggregation.cc
     logql/range_pushdown.cc
     logql/stages.cc
     logql/template.cc
-  PUBLIC lignum_formats lignum_pipeline lignum_text lignum_wire
-  PRIVATE lignum_parse Boost::json fmt::fmt PkgConfig::RE2)
-
-# Runs LogQL queries through a client.
-lignum_library(lignum_logql_runner FRONT_END
-  SOURCES
-    logql/metric_query.cc
-    logql/query_runner.cc
-  PUBLIC lignum_client lignum_logql
-  PRIVATE lignum_query lignum_tail fmt::fmt)
-
-# The hash chain of the audit log.
-lignum_library(lignum_audit_chain FRONT_END
-  SOURCES
-    client/admin/audit_chain.cc
-  PUBLIC lignum_base lignum_formats
-  PRIVATE lignum_text lignum_tls fmt::fmt)
-
-# The combined state of all nodes, and streams, users, consumer groups and documents as JSON.
-lignum_library(lignum_cluster_view FRONT_END
-  SOURCES
-    client/admin/admin_json.cc
-    client/admin/cluster_view.cc
-    client/admin/documents.cc
-    client/admin/problems.cc
-  PUBLIC lignum_client Boost::json
-  PRIVATE lignum_formats lignum_text lignum_wire fmt::fmt)
-
-# Cluster backup and restore.
-lignum_library(lignum_backup FRONT_END
-  SOURCES
-    backup/verify.cc
-    backup/backup_retention.cc
-    backup/repository.cc
-    backup/backup_crypto.cc
-    backup/backup_job.cc
-    backup/bundle.cc
-    backup/sublist.cc
-    backup/cluster_reader.cc
-    backup/object_inventory.cc
-    backup/raft_group_backup.cc
-    backup/tier_publisher.cc
-    backup/tiered_group_backup.cc
-  PUBLIC lignum_base lignum_schema lignum_wire_schema lignum_formats
-  PRIVATE lignum_column_search lignum_log lignum_text lignum_tls fmt::fmt OpenSSL::Crypto)
-
-# Runs backups with real sockets, clocks and key files.
-lignum_library(lignum_backup_runner FRONT_END
-  SOURCES
-    backup/encryption_key_file.cc
-    backup/runner.cc
-  PUBLIC lignum_backup lignum_client lignum_object
-  PRIVATE lignum_files lignum_tail lignum_text Boost::headers fmt::fmt OpenSSL::Crypto)
+    peer/non_raft_codec.cc
+    peer/peer_codec.cc
+    peer/peer_field_codec.cc
+    rpc/connection.cc
+    rpc/event_loop_pool.cc
+    rpc/fair_cpu_scheduler.cc
+    rpc/listener.cc
+    rpc/probe_server.cc
+    rpc/reactor_queue.cc
+    rpc/rpc_server.cc
+    rpc/stall_watch.cc
+    tls/tls_server.cc
+  PUBLIC lignum_client lignum_raft lignum_schema lignum_storage
+  PRIVATE OpenSSL::SSL OpenSSL::Crypto PkgConfig::RE2)
 
 # find_package(lignum): the client library, its public headers and the static libraries below it.
 # lignumConfig.cmake names the same libraries.
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/lignumConfigVersion.cmake
   COMPATIBILITY SameMajorVersion)
-install(TARGETS lignum_client lignum_routing lignum_wire lignum_wire_schema lignum_tls lignum_formats
-                lignum_base
+install(TARGETS lignum_client lignum_wire_schema lignum_formats lignum_base
   ARCHIVE DESTINATION lib/lignum COMPONENT client)
 # What users include: <lignum/client.h>, <lignum/consumer_cursor.h>, <lignum/logger.h>,
 # <lignum/spdlog_sink.h>.

@@ -14,7 +14,7 @@ get_filename_component(_lignum_prefix "${CMAKE_CURRENT_LIST_DIR}/../../.." ABSOL
 if(NOT TARGET lignum::client)
   set(_lignum_libraries)
   # In link order: each needs only what follows.
-  foreach(_library routing wire wire_schema tls formats base)
+  foreach(_library wire_schema formats base)
     list(APPEND _lignum_libraries "${_lignum_prefix}/lib/lignum/liblignum_${_library}.a")
   endforeach()
   foreach(_library protobuf-lite ssl crypto isal xxhash zstd lz4 snappy z fmt)

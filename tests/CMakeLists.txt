@@ -1,3 +1,4 @@
+include(cpp_test.cmake)
 include(python_test.cmake)
 
 # The tidy tests only read source files, so sanitizers and coverage do not apply.

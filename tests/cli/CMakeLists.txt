@@ -1,26 +1,22 @@
-lignum_test(cli_tests
+lignum_test(cli_tests LIBRARIES lignum_cli CLI11::CLI11)
+lignum_test_sources(cli_tests
   SOURCES
     apply/apply_test.cc
     command_line_test.cc
     command_tree_test.cc
+    commands/cluster_view_test.cc
     commands/shard_comparison_test.cc
     config/cluster_access_test.cc
     config/contexts_test.cc
+    fake_client.cc
     input/ingest_rules_test.cc
     input/mask_test.cc
     input/multiline_test.cc
+    input/record_builder_test.cc
     input/record_parser_test.cc
     output/record_printer_test.cc
-    commands/cluster_view_test.cc
-    input/record_builder_test.cc
-    output/text_test.cc
-  LIBRARIES lignum_cli CLI11::CLI11 LABELS unit)
-
-lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc
-  LIBRARIES lignum_cli ZLIB::ZLIB LABELS unit)
-target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)
-
-lignum_test(cli_command_tests
+    output/text_test.cc)
+lignum_test_sources(cli_tests LABELS threads
   SOURCES
     agent/agent_rules_test.cc
     agent/followed_file_set_test.cc
@@ -44,6 +40,8 @@ lignum_test(cli_command_tests
     commands/stat_test.cc
     commands/streams_test.cc
     commands/users_test.cc
-    input/input_file_test.cc
-    fake_client.cc
-  LIBRARIES lignum_cli lignum_bench LABELS unit threads)
+    input/input_file_test.cc)
+
+# This test intercepts system calls, so it needs a program of its own.
+lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc LIBRARIES lignum_cli ZLIB::ZLIB)
+target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)

@@ -1,11 +1,11 @@
 # End-to-end tests with real processes: they start build/PRESET/bin/logd and logctl.
 
-# A GoogleTest program of one source file. It takes the further LIBRARIES and LABELS of lignum_test.
-function(lignum_e2e_test source)
-  cmake_path(GET source STEM name)
-  lignum_test(${name} SOURCES ${source} LIBRARIES lignum_cluster_support LABELS e2e ${ARGN})
-  add_dependencies(${name} logd logctl)
-endfunction()
+# The tests in C++. Each subdirectory adds its sources.
+lignum_test(e2e_tests LIBRARIES lignum_net lignum_processes LABELS e2e)
+target_compile_definitions(e2e_tests PRIVATE
+  LIGNUM_BACKUPS_DIR="${CMAKE_CURRENT_SOURCE_DIR}/backup/backups"
+  LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}" LIGNUM_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+add_dependencies(e2e_tests cli_tests jepsen logctl logd)
 
 foreach(directory support agent alerts backup clients cluster documentation durability inputs jepsen
     process search security streams tier)

@@ -21,7 +21,7 @@
 #include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::cli_input_fuzz {
 
 namespace {
 
@@ -70,7 +70,7 @@ void parse_records(Bytes bytes, const ingest::InputOptions& options) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(cli_input, bytes) {
   Input input(bytes);
   const auto kind = input.take<std::uint8_t>() % 10;
   if (kind < 2) return parse_quantities(text_of(input.rest()));
@@ -79,4 +79,4 @@ void fuzz_one(Bytes bytes) {
                                .syslog = kind >= 6});
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::cli_input_fuzz

@@ -30,7 +30,7 @@
 #include "tests/storage/columns/search_oracle.h"
 #include "tests/storage/columns/segment_builder.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::column_file_fuzz {
 
 namespace {
 
@@ -72,7 +72,7 @@ columns::ColumnWriterOptions options_of(std::uint8_t bits) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(column_file, bytes) {
   Input input(bytes);
   const columns::ColumnWriterOptions options = options_of(input.take<std::uint8_t>());
   const std::size_t position = input.take<std::uint16_t>();
@@ -109,4 +109,4 @@ void fuzz_one(Bytes bytes) {
   if (forged) fixture::exercise(*forged);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::column_file_fuzz

@@ -10,9 +10,9 @@
 #include "storage/format/compression.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::compression_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(compression, bytes) {
   constexpr std::size_t kBytesMax = std::size_t{256} << 10;
   Input input(bytes);
   const auto codec = static_cast<Codec>(input.take<std::uint8_t>() % 5);
@@ -24,4 +24,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(back.has_value() && std::ranges::equal(*back, input.rest()));
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::compression_fuzz

@@ -8,9 +8,9 @@
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::connection_string_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(connection_string, bytes) {
   const std::string_view text = text_of(bytes);
   const auto line = parse_connection_string(text);
   if (!line) {
@@ -28,4 +28,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(again.has_value() && *again == *line);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::connection_string_fuzz

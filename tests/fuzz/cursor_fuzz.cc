@@ -5,13 +5,13 @@
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::cursor_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(cursor, bytes) {
   const auto positions = net::parse_cursor(text_of(bytes));
   if (!positions) return;
   const auto again = net::parse_cursor(net::format_cursor(*positions));
   CHECK(again.has_value() && *again == *positions);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::cursor_fuzz

@@ -14,9 +14,9 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::elasticsearch_bulk_fuzz {
 
-void fuzz_one(Bytes input) {
+FUZZ_TARGET(elasticsearch_bulk, input) {
   using server::http::BulkItem;
   server::http::LimitedMemory memory(std::size_t{16} << 20U);
   const auto request = server::http::read_bulk(text_of(input), {}, memory.meter);
@@ -31,4 +31,4 @@ void fuzz_one(Bytes input) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::elasticsearch_bulk_fuzz

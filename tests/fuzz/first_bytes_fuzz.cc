@@ -24,7 +24,7 @@
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::first_bytes_fuzz {
 
 namespace {
 
@@ -93,7 +93,7 @@ class Visit {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(first_bytes, bytes) {
   static Node node;
   Input input(bytes);
   const std::size_t cut = std::size_t{1} + input.take<std::uint8_t>();
@@ -114,4 +114,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::first_bytes_fuzz

@@ -2,13 +2,15 @@
 
 // Declarations shared by all fuzz targets.
 //
-// A target is one file, `<thing>_fuzz.cc`, that defines fuzz_one(). With LIGNUM_FUZZ, fuzz_<thing>
-// is a libFuzzer program. Otherwise it replays files, and ctest runs it on the committed corpus in
-// tests/fuzz/corpus/<thing>/. The corpus keeps every input that has ever caused a failure.
+// A target is one file, `<thing>_fuzz.cc`, that uses FUZZ_TARGET. With LIGNUM_FUZZ, each becomes
+// the libFuzzer program fuzz_<thing>. Otherwise they all become the program replay_corpus. In both
+// cases, ctest runs the committed corpus in tests/fuzz/corpus/<thing>/, which keeps every input
+// that has ever caused a failure.
 
 #include <concepts>
 #include <cstddef>
 #include <cstring>
+#include <map>
 #include <string_view>
 
 #include "raft/base/payload.h"
@@ -16,7 +18,21 @@
 namespace lignum::fuzz {
 
 // Must return for every input. Properties are asserted with CHECK.
-void fuzz_one(Bytes input);
+using Target = void (*)(Bytes input);
+
+// Returns the targets of this program by name.
+inline std::map<std::string_view, Target>& targets() {
+  static std::map<std::string_view, Target> registered;
+  return registered;
+}
+
+// Begins the definition of a target, whose parameter is called `input`.
+// NOLINTBEGIN(bugprone-macro-parentheses): a declaration takes none.
+#define FUZZ_TARGET(thing, input)                                                       \
+  static void fuzz_one(Bytes input);                                                    \
+  [[maybe_unused]] const bool kRegistered = targets().emplace(#thing, fuzz_one).second; \
+  static void fuzz_one(Bytes input)
+// NOLINTEND(bugprone-macro-parentheses)
 
 // Splits an input into values. Reads past the end return zero or empty values, so every input is
 // valid.

@@ -1,6 +1,4 @@
-// Connects a fuzz target to libFuzzer.
-
-// The entry point that libFuzzer calls.
+// The entry point that libFuzzer calls. It runs the only target of the program.
 
 #include <cstddef>
 #include <cstdint>
@@ -10,6 +8,7 @@
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  lignum::fuzz::fuzz_one(std::as_bytes(std::span(data, size)));
+  static const lignum::fuzz::Target kTarget = lignum::fuzz::targets().begin()->second;
+  kTarget(std::as_bytes(std::span(data, size)));
   return 0;
 }

@@ -14,9 +14,9 @@
 #include "server/http/request.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::http_request_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(http_request, bytes) {
   using namespace server::http;
   constexpr std::size_t kBodyMax = std::size_t{1} << 20;
   const std::string_view text = text_of(bytes);
@@ -39,4 +39,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(!content || content->size() <= kBodyMax);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::http_request_fuzz

@@ -14,7 +14,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/server/kafka/wire.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::kafka_message_fuzz {
 
 namespace {
 
@@ -43,7 +43,7 @@ void round_trip(Bytes body, std::int16_t version) {
 
 }  // namespace
 
-void fuzz_one(Bytes input) {
+FUZZ_TARGET(kafka_message, input) {
   Input script(input);
   const auto key = script.take<std::uint8_t>();
   const std::int16_t version = script.take<std::uint8_t>();
@@ -57,4 +57,4 @@ void fuzz_one(Bytes input) {
   });
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::kafka_message_fuzz

@@ -199,8 +199,8 @@ class FuzzScript {
 
 }  // namespace lignum::server::kafka
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::kafka_session_fuzz {
 
-void fuzz_one(Bytes input) { server::kafka::FuzzScript(input).run(); }
+FUZZ_TARGET(kafka_session, input) { server::kafka::FuzzScript(input).run(); }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::kafka_session_fuzz

@@ -13,7 +13,7 @@
 #include "storage/parse/line_format.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::line_format_fuzz {
 
 namespace {
 
@@ -46,7 +46,7 @@ std::string sample_of(std::string_view text) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(line_format, bytes) {
   const std::string_view text = text_of(bytes);
   const auto line = storage::parse_line_format(text);
   if (line) check_values(text, *line);
@@ -76,4 +76,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::line_format_fuzz

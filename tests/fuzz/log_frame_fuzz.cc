@@ -17,7 +17,7 @@
 #include "storage/format/segment_index.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::log_frame_fuzz {
 
 namespace {
 
@@ -83,7 +83,7 @@ void encode_and_back(const Entry& entry, Input& input) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(log_frame, bytes) {
   decode_anything(bytes);
   Input input(bytes);
   storage::SegmentIndex index;
@@ -102,4 +102,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(back.has_value() && back->entries().size() == index.entries().size());
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::log_frame_fuzz

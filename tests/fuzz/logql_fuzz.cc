@@ -16,9 +16,9 @@
 #include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::logql_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(logql, bytes) {
   const auto found = logql::read_logql(text_of(bytes));
   if (!found) return;
   CHECK(query::Query::parse(found->query));
@@ -44,4 +44,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::logql_fuzz

@@ -18,7 +18,7 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::loki_push_fuzz {
 
 namespace {
 
@@ -35,7 +35,7 @@ void push(std::string_view body, server::http::Encoding encoding) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(loki_push, bytes) {
   using server::http::Encoding;
   Input input(bytes);
   const unsigned kind = input.take<std::uint8_t>() % 3;
@@ -46,4 +46,4 @@ void fuzz_one(Bytes bytes) {
   push(text_of(*compressed), Encoding::kProtobuf);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::loki_push_fuzz

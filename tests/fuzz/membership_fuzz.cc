@@ -14,7 +14,7 @@
 #include "storage/format/checksums.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::membership_fuzz {
 
 namespace {
 
@@ -23,7 +23,7 @@ constexpr std::size_t kCrcFrom = 8;
 
 }  // namespace
 
-void fuzz_one(Bytes input) {
+FUZZ_TARGET(membership, input) {
   Input in(input);
   const bool sealed = in.take<std::uint8_t>() % 2 == 1;
   std::vector<std::byte> bytes(in.rest().begin(), in.rest().end());
@@ -37,4 +37,4 @@ void fuzz_one(Bytes input) {
   CHECK(std::ranges::equal(raft::encode(*membership).bytes(), bytes));
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::membership_fuzz

@@ -17,7 +17,7 @@
 #include "storage/format/checksums.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::message_fuzz {
 
 namespace {
 
@@ -74,7 +74,7 @@ std::vector<std::byte> with_prefix(Bytes body, std::size_t header_bytes) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(message, bytes) {
   Input input(bytes);
   const std::size_t bite = 1 + (std::size_t{input.take<std::uint8_t>()} * 17);
   std::vector<std::byte> stream;
@@ -91,4 +91,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(read(stream, bite) == read(stream, SIZE_MAX));
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::message_fuzz

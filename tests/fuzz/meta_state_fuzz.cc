@@ -18,7 +18,7 @@
 #include "server/state/meta/user_table.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::meta_state_fuzz {
 
 namespace {
 
@@ -73,7 +73,7 @@ Payload take_command(Input& input) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(meta_state, bytes) {
   Input input(bytes);
   server::MetaState state;
   for (std::size_t pairs = input.take<std::uint8_t>() % 4; pairs > 0; --pairs) {
@@ -97,4 +97,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(pairs_of(copy) == pairs);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::meta_state_fuzz

@@ -20,7 +20,7 @@
 #include "storage/node/snapshot_file.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::node_files_fuzz {
 
 namespace {
 
@@ -65,7 +65,7 @@ void decode_blocks(Bytes bytes) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(node_files, bytes) {
   Input input(bytes);
   const auto kind = input.take<std::uint8_t>() % 4;
   jepsen::SimDisk disk;
@@ -88,4 +88,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::node_files_fuzz

@@ -14,7 +14,7 @@
 #include "storage/text/units.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::options_fuzz {
 
 namespace {
 
@@ -32,7 +32,7 @@ void parse_values(std::string_view text) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(options, bytes) {
   Input input(bytes);
   const auto kind = input.take<std::uint8_t>() % 3;
   const std::string_view text = text_of(input.rest());
@@ -59,4 +59,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(server::print_config(again) == printed);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::options_fuzz

@@ -15,9 +15,9 @@
 #include "tests/fuzz/fuzz.h"
 #include "tests/server/http/limited_memory.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::otlp_logs_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(otlp_logs, bytes) {
   using server::http::Encoding;
   Input input(bytes);
   const Encoding encoding =
@@ -36,4 +36,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::otlp_logs_fuzz

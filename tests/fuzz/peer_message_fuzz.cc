@@ -12,9 +12,9 @@
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::peer_message_fuzz {
 
-void fuzz_one(Bytes input) {
+FUZZ_TARGET(peer_message, input) {
   Input parts(input);
   const Bytes header = parts.take_bytes(parts.take<std::uint16_t>());
   const auto message = net::decode_peer_message(header, Payload::copy_of(parts.rest()));
@@ -30,4 +30,4 @@ void fuzz_one(Bytes input) {
   CHECK(again->from() == message->from() && again->to() == message->to());
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::peer_message_fuzz

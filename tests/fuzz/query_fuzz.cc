@@ -15,9 +15,9 @@
 #include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::query_fuzz {
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(query, bytes) {
   const std::string_view text = text_of(bytes);
   const std::string_view words = text.substr(0, text.find('\0'));
   const auto query = query::Query::parse(words);
@@ -39,4 +39,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(!opposite || opposite->matches(record) != matches);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::query_fuzz

@@ -15,7 +15,7 @@
 #include "storage/format/record_batch_reader.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::record_batch_fuzz {
 
 namespace {
 
@@ -54,7 +54,7 @@ bool read_all(Bytes batch, std::uint32_t& records) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(record_batch, bytes) {
   Input input(bytes);
   const bool right = input.take<std::uint8_t>() % 2 == 1;
   std::vector<std::byte> batch(input.rest().begin(), input.rest().end());
@@ -69,4 +69,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(summary->bytes == batch.size());
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::record_batch_fuzz

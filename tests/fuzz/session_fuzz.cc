@@ -19,7 +19,7 @@
 #include "raft/base/time.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::session_fuzz {
 
 namespace {
 
@@ -146,6 +146,6 @@ class FuzzScript {
 
 }  // namespace
 
-void fuzz_one(Bytes input) { FuzzScript(input).run(); }
+FUZZ_TARGET(session, input) { FuzzScript(input).run(); }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::session_fuzz

@@ -16,7 +16,7 @@
 #include "server/state/shard/shard_state.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::shard_state_fuzz {
 
 namespace {
 
@@ -68,7 +68,7 @@ Entry take_entry(Input& input) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(shard_state, bytes) {
   Input input(bytes);
   server::ShardState state;
   for (std::size_t pairs = input.take<std::uint8_t>() % 4; pairs > 0; --pairs) {
@@ -89,4 +89,4 @@ void fuzz_one(Bytes bytes) {
   CHECK(pairs_of(copy) == pairs);
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::shard_state_fuzz

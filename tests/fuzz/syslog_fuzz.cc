@@ -20,7 +20,7 @@
 #include "storage/format/level.h"
 #include "tests/fuzz/fuzz.h"
 
-namespace lignum::fuzz {
+namespace lignum::fuzz::syslog_fuzz {
 
 namespace {
 
@@ -43,7 +43,7 @@ syslog::Chunk receive(std::string_view input, std::size_t step) {
 
 }  // namespace
 
-void fuzz_one(Bytes bytes) {
+FUZZ_TARGET(syslog, bytes) {
   Input input(bytes);
   const std::size_t step = std::size_t{input.take<std::uint8_t>()} + 1;
   const std::string_view text = text_of(input.rest());
@@ -65,4 +65,4 @@ void fuzz_one(Bytes bytes) {
   }
 }
 
-}  // namespace lignum::fuzz
+}  // namespace lignum::fuzz::syslog_fuzz

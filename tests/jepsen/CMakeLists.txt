@@ -1,35 +1,37 @@
-lignum_test(log_check_tests
-  SOURCES check/agreement_check_test.cc check/history_builder.cc check/history_text_test.cc
-    check/linearizability_checker_test.cc check/reader_check_test.cc check/log_check_random_test.cc
-    check/history_mutations.cc check/availability_checker_test.cc
-  LIBRARIES lignum_check
-  LABELS "unit;stress")
-lignum_test(model_checker_tests
-  SOURCES explore/model_checker_test.cc
-  LIBRARIES lignum_explore
-  LABELS "unit;stress")
-lignum_test(seed_runner_tests
-  SOURCES seed_runner_test.cc sim/shrink_test.cc
-  LIBRARIES lignum_runs
-  LABELS sim)
-lignum_test(live_report_tests
-  SOURCES live/report_test.cc live/sample_timeline.cc
-  LIBRARIES lignum_live_report
-  LABELS unit)
+lignum_test(jepsen_tests LIBRARIES lignum_jepsen)
+lignum_test_sources(jepsen_tests
+  SOURCES
+    check/history_builder.cc
+    check/history_mutations.cc
+    live/report_test.cc
+    live/sample_timeline.cc
+    sim/committed_log_test.cc
+    sim/event_queue_test.cc
+    sim/owner_checker_test.cc
+    sim/partitions_test.cc
+    sim/record_registry_test.cc
+    sim/sim_disk_test.cc
+    sim/sim_network_test.cc
+    sim/tail_order_checker_test.cc
+    sim/tier_checker_test.cc)
+lignum_test_sources(jepsen_tests LABELS sim
+  SOURCES
+    seed_runner_test.cc
+    sim/corruption_runs_test.cc
+    sim/shrink_test.cc
+    sim/simulator_test.cc
+    sim/tier_year_test.cc)
+lignum_test_sources(jepsen_tests LABELS stress
+  SOURCES
+    check/agreement_check_test.cc
+    check/availability_checker_test.cc
+    check/history_text_test.cc
+    check/linearizability_checker_test.cc
+    check/log_check_random_test.cc
+    check/reader_check_test.cc
+    explore/model_checker_test.cc)
 
-lignum_test(sim_disk_tests SOURCES sim/sim_disk_test.cc LIBRARIES lignum_sim LABELS unit)
-lignum_test(sim_unit_tests
-  SOURCES sim/committed_log_test.cc sim/event_queue_test.cc sim/owner_checker_test.cc
-    sim/partitions_test.cc sim/tier_checker_test.cc
-    sim/record_registry_test.cc sim/sim_network_test.cc sim/tail_order_checker_test.cc
-  LIBRARIES lignum_simulator
-  LABELS unit)
-lignum_test(simulator_tests
-  SOURCES sim/corruption_runs_test.cc sim/simulator_test.cc sim/tier_year_test.cc
-  LIBRARIES lignum_simulator
-  LABELS sim)
-
-# Regression seeds, in tests of ten, so that they run in parallel. Only the first is not slow.
+# Regression seeds, in tests of ten, so that they run in parallel.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/corpus.txt)
 file(READ sim/corpus.txt corpus)
 string(REGEX REPLACE "#[^\n]*" "" corpus "${corpus}")
@@ -42,11 +44,7 @@ foreach(first RANGE 0 ${last} 10)
   set(part ${CMAKE_CURRENT_BINARY_DIR}/corpus_${first}.txt)
   file(CONFIGURE OUTPUT ${part} CONTENT "${seeds}\n")
   add_test(NAME Simulator.Corpus.${first} COMMAND jepsen sim --corpus ${part})
-  set(labels sim)
-  if(first GREATER 0)
-    list(APPEND labels slow)
-  endif()
-  set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "${labels}" TIMEOUT 1200 COST 30)
+  set_tests_properties(Simulator.Corpus.${first} PROPERTIES LABELS "sim;slow" TIMEOUT 1200 COST 30)
 endforeach()
 
 add_test(NAME Simulator.Documents COMMAND jepsen sim --lifecycle --seeds 100..105)

@@ -2,9 +2,9 @@
 # tests have been declared, and ignores the names that a preset does not have.
 
 # `./dev test` leaves these out unless it is given --all. A test belongs here if it takes more than
-# about 10 s on two busy cores, or needs a browser or a third-party server. A few such tests stay in the
+# about 5 s of CPU time, or needs a browser or a third-party server. A few such tests stay in the
 # default set, because they are the main test of a feature, or of a guarantee in the README.
-set_tests_properties(
+set(slow_tests
   Addresses.FindsAllNodesFromOneKnownAddress Addresses.IsolatedNodeLogsHowToRejoin
   Addresses.NodeCanReuseAddressOfLostNode Addresses.RecoversWhenNodesSwapAddresses
   Addresses.RestartedNodeDoesNotDialReplacedNode
@@ -44,9 +44,35 @@ set_tests_properties(
   receivers_LikeAlertmanager receivers_Places scale wide_read
   http_console_logql sso_keycloak sso_provider append_cost demo_keep
   planned_restart_Haproxy planned_restart_several_threads_Haproxy
-  PROPERTIES LABELS slow)
+  alerts_Quotas audit_LeaderCrashes golden.line_formats group_reader_Kills group_reader_ManyStreams
+  http_mixed_requests_several_threads http_retained_memory ingest_rules.ParserSlots
+  ingest_rules.SlowRules operations_StreamList planned_restart_several_threads_OneNode
+  rule_properties.Properties secrets_MissedRotation syslog_several_threads
+  Failover.SighupChangesTheSnapshotRate Listing.ListsEachStreamOnceWhileMetadataChanges
+  Simulator.ClusterAddsGroupsForItsNodesUnderLoad Simulator.Tier)
+# With TMPDIR, the Python tests use a real disk (tests/conftest.py).
+set_tests_properties(${slow_tests} PROPERTIES LABELS slow ENVIRONMENT TMPDIR=/tmp)
 
-# Most tests with real processes wait for timeouts and elections, so ./dev gives ctest two slots for
+# Most C++ tests take less time than the start of their process. `./dev test` therefore runs the
+# tests of a source file as one batch, which is named after the file, unless it selects tests.
+if(DEFINED ENV{LIGNUM_TEST_BATCHES})
+  foreach(source IN LISTS test_sources)
+    set(batch ${tests_of_${source}})
+    list(REMOVE_ITEM batch ${slow_tests})
+    # A batch could not report that one of its tests was skipped.
+    file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/../../${source} skips REGEX GTEST_SKIP)
+    # Tests with these labels take seconds, and are better run side by side.
+    if(NOT batch OR skips OR ";${labels_of_${source}};" MATCHES ";(e2e|sim);")
+      continue()
+    endif()
+    list(JOIN batch : filter)
+    add_test(${source} "${program_of_${source}}" --gtest_filter=${filter} --gtest_brief=1)
+    set_tests_properties(${source} PROPERTIES LABELS "${labels_of_${source}}" TIMEOUT 1200)
+    set_tests_properties(${batch} PROPERTIES LABELS batched)
+  endforeach()
+endif()
+
+# Most tests with real processes wait for timeouts and elections, so ./dev gives ctest three slots for
 # each core. These keep a core busy and have deadlines, so they take two slots.
 set_tests_properties(
   Disaster.RestoresLastBackupAndClientsContinue Failover.KilledLeadersLoseNothing

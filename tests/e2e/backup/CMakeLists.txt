@@ -1,7 +1,7 @@
 # Backups and restores, in directories and in S3.
-lignum_e2e_test(restore_test.cc LIBRARIES lignum_tail fmt::fmt LABELS stress)
-target_compile_definitions(restore_test PRIVATE
-  LIGNUM_BACKUPS_DIR="${CMAKE_CURRENT_SOURCE_DIR}/backups")
+lignum_test_sources(e2e_tests LABELS stress
+  SOURCES
+    restore_test.cc)
 
 lignum_python_test(backup_security TIMEOUT 180)
 if(NOT LIGNUM_SANITIZE)

@@ -138,7 +138,7 @@ def test_policies(cluster, port):
 def test_disaster_while_connections_are_cut(cluster, port):
     random.seed(int(os.environ.get("LIGNUM_SEED", 1)))
     proxy = Proxy(port)
-    said = expect(cluster, proxy.port, ["restore_test", "--gtest_filter=Disaster.*"], 0, " 0 lost",
+    said = expect(cluster, proxy.port, ["e2e_tests", "--gtest_filter=Disaster.*"], 0, " 0 lost",
                   LIGNUM_TEST_STORE="s3://backups/lignum")
     print(*[line for line in said.splitlines() if "promised" in line],
           f"{proxy.cuts} connections cut")

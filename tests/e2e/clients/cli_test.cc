@@ -14,7 +14,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::cli_test {
 namespace {
 
 using testing::AnyOf;
@@ -565,10 +565,10 @@ TEST(Tests, DoNotReadFromTerminal) {
   const auto result =
       run({.command = {"/usr/bin/script", "-qec",
                        "'" LIGNUM_BIN_DIR
-                       "/cli_command_tests' --gtest_filter=*DeleteAndTrimRequireConfirmation",
+                       "/cli_tests' --gtest_filter=*DeleteAndTrimRequireConfirmation",
                        "/dev/null"}});
   EXPECT_EQ(result.exit_code, 0) << result.out;
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::cli_test

@@ -1,8 +1,10 @@
 # Membership, failover, addresses and restarts of several nodes.
-lignum_e2e_test(address_change_test.cc)
-lignum_e2e_test(failover_test.cc LIBRARIES fmt::fmt)
-lignum_e2e_test(many_nodes_test.cc LIBRARIES fmt::fmt)
-lignum_e2e_test(shard_move_test.cc LIBRARIES fmt::fmt)
+lignum_test_sources(e2e_tests
+  SOURCES
+    address_change_test.cc
+    failover_test.cc
+    many_nodes_test.cc
+    shard_move_test.cc)
 
 lignum_python_test(operations_% EACH Membership Status StreamList Tunnel FollowAfterLoss)
 lignum_python_test(peers TIMEOUT 900)

@@ -17,13 +17,13 @@
 
 #include "jepsen/live/process.h"
 
-namespace lignum::cluster {
+namespace lignum::cluster::docs_test {
 namespace {
 
 using testing::HasSubstr;
 
 std::string document(const std::filesystem::path& path) {
-  const std::string text = read_file(LIGNUM_SOURCE_DIR / path);
+  const std::string text = read_file(std::filesystem::path(LIGNUM_SOURCE_DIR) / path);
   EXPECT_FALSE(text.empty()) << path << " is missing";
   return text;
 }
@@ -182,4 +182,4 @@ TEST(DocsTest, LoggerPageContainsTestedExamples) {
 }
 
 }  // namespace
-}  // namespace lignum::cluster
+}  // namespace lignum::cluster::docs_test

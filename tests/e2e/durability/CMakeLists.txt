@@ -1,6 +1,10 @@
 # Crashes, failing disks, corruption and lost replies.
-lignum_e2e_test(corruption_test.cc LIBRARIES fmt::fmt)
-lignum_e2e_test(crash_test.cc LIBRARIES fmt::fmt LABELS stress threads)
-lignum_e2e_test(disk_fault_test.cc LIBRARIES fmt::fmt)
-lignum_e2e_test(unknown_outcome_test.cc LIBRARIES lignum_raw_peer)
-lignum_e2e_test(verify_test.cc LIBRARIES fmt::fmt)
+lignum_test_sources(e2e_tests
+  SOURCES
+    corruption_test.cc
+    disk_fault_test.cc
+    unknown_outcome_test.cc
+    verify_test.cc)
+lignum_test_sources(e2e_tests LABELS stress threads
+  SOURCES
+    crash_test.cc)

@@ -1,7 +1,8 @@
 # logd as a process: startup, readiness, threads, memory and stalls.
-lignum_e2e_test(daemon_test.cc)
-target_compile_definitions(daemon_test PRIVATE LIGNUM_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
-lignum_e2e_test(memory_limit_test.cc LIBRARIES fmt::fmt)
+lignum_test_sources(e2e_tests
+  SOURCES
+    daemon_test.cc
+    memory_limit_test.cc)
 
 foreach(test core_dumps ready threads)
   lignum_python_test(${test} TIMEOUT 180)

@@ -1,5 +1,7 @@
 # Filters, pipelines and searches.
-lignum_e2e_test(compressed_segment_test.cc LIBRARIES fmt::fmt)
+lignum_test_sources(e2e_tests
+  SOURCES
+    compressed_segment_test.cc)
 
 foreach(test fields large_search pipelines read_logql search_progress)
   lignum_python_test(${test} TIMEOUT 180)

@@ -1,7 +1,9 @@
 # Users, single sign-on, TLS, the audit log and hostile clients.
-lignum_e2e_test(hostile_client_test.cc LIBRARIES lignum_raw_peer lignum_formats fmt::fmt)
-lignum_e2e_test(login_test.cc)
-lignum_e2e_test(security_test.cc LIBRARIES lignum_raw_peer lignum_tls fmt::fmt)
+lignum_test_sources(e2e_tests
+  SOURCES
+    hostile_client_test.cc
+    login_test.cc
+    security_test.cc)
 
 lignum_python_test(audit_% EACH Events Protection Floods Tampering Outages LeaderCrashes)
 lignum_python_test(secrets_% EACH Rotation MissedRotation Revocation IsolatedNode Audit)

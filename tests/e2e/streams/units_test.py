@@ -1,7 +1,7 @@
 """Settings with a unit, from their text to the deletion of data, inside and outside the limit.
 
 Sizes are tested to the byte. Times are compared with the clock only in the direction that a slow
-machine cannot falsify; kafka_session_tests has both directions in simulated time.
+machine cannot falsify; tests/server/kafka has both directions in simulated time.
 """
 
 import datetime

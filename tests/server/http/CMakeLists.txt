@@ -1,20 +1,33 @@
-lignum_test(http_formats_tests
-  SOURCES logql_test.cc loki_push_test.cc loki_replies_test.cc metrics_writer_test.cc
-    logql_blocks_test.cc logql_metric_test.cc otlp_test.cc
-  LIBRARIES lignum_column_search lignum_http_formats lignum_log lignum_query LABELS unit)
-lignum_test(http_service_tests
-  SOURCES access_test.cc certificate_test.cc authenticator_test.cc http_service_test.cc
-    loki_read_test.cc record_sender_test.cc repeated_push_test.cc http_client.cc
-    parser_slots_test.cc request_appender_test.cc dead_shards_test.cc several_threads_test.cc
-  LIBRARIES lignum_app lignum_formats fmt::fmt
-  LABELS server threads)
+lignum_test_sources(server_app_tests
+  SOURCES
+    http_client.cc
+    logql_blocks_test.cc
+    logql_metric_test.cc
+    logql_test.cc
+    loki_push_test.cc
+    loki_replies_test.cc
+    metrics_writer_test.cc
+    otlp_test.cc)
+lignum_test_sources(server_app_tests LABELS threads
+  SOURCES
+    access_test.cc
+    authenticator_test.cc
+    certificate_test.cc
+    dead_shards_test.cc
+    http_service_test.cc
+    loki_read_test.cc
+    parser_slots_test.cc
+    record_sender_test.cc
+    repeated_push_test.cc
+    request_appender_test.cc
+    several_threads_test.cc)
 # The WebSocket of Boost 1.83 uses std::aligned_storage, which C++23 deprecates.
-target_compile_options(http_service_tests PRIVATE -Wno-deprecated-declarations)
+target_compile_options(server_app_tests PRIVATE -Wno-deprecated-declarations)
 # This test replaces operator new, which conflicts with the sanitizers.
 if(NOT LIGNUM_SANITIZE)
   lignum_test(http_memory_tests
     SOURCES request_memory_test.cc http_client.cc
-    LIBRARIES lignum_app lignum_formats fmt::fmt LABELS server threads)
+    LIBRARIES lignum_app LABELS threads)
 endif()
 
 foreach(test admin certificate_expiry corruption counts isolation logql_inputs logql_model memory
