@@ -268,6 +268,7 @@ lignum_library(lignum_app FRONT_END
     http/tenants.cc
     http/transport.cc
     http/ui/page.cc
+    http/ui/page_archive.cc
     http/web_socket.cc
     peer/address_book.cc
     peer/clock_offset_monitor.cc
@@ -308,7 +309,7 @@ add_custom_command(OUTPUT ${page}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake
   DEPENDS http/ui/build_page.cmake ${page_files}
   VERBATIM)
-set_source_files_properties(http/ui/page.cc PROPERTIES
+set_source_files_properties(http/ui/page_archive.cc PROPERTIES
   COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})
 
 add_executable(logd main.cc)

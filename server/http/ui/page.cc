@@ -15,17 +15,7 @@
 #include "server/http/request.h"
 #include "server/http/routes.h"
 
-// Embeds the archive at the path LIGNUM_PAGE in the binary.
-__asm__(
-    ".section .rodata\n"
-    ".global lignum_page\n"
-    ".global lignum_page_end\n"
-    "lignum_page:\n"
-    ".incbin \"" LIGNUM_PAGE
-    "\"\n"
-    "lignum_page_end:\n"
-    ".byte 0\n"
-    ".previous\n");
+// Defined in page_archive.cc.
 extern "C" {
 extern const char lignum_page;      // NOLINT(readability-identifier-naming): a symbol
 extern const char lignum_page_end;  // NOLINT(readability-identifier-naming): a symbol
