@@ -223,6 +223,7 @@ lignum_library(lignum_app FRONT_END
     alerts/rule_requests.cc
     app/app.cc
     app/front_ends.cc
+    app/logd.cc
     app/peer_discovery.cc
     app/recover_command.cc
     app/service_handler.cc

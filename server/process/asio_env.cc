@@ -30,7 +30,7 @@ namespace lignum::server {
 namespace {
 
 // Work that runs out of memory is refused. A flush cannot be, because it may be partially written;
-// there the exception terminates the process (server/main.cc), and the next start recovers.
+// there the exception terminates the process (server/app/logd.cc), and the next start recovers.
 Result<void> run_work(Pool pool, Work& work) {
   if (pool == Pool::kFlush) return work();
   try {

@@ -176,7 +176,7 @@ struct Options {
   // A file with the CA certificates for outbound HTTPS requests. Empty: those of the host.
   std::string outbound_ca_file;
 
-  // Not a setting: only the tests' stand-in for the next release changes it (server/main.cc).
+  // Not a setting: only the tests' stand-in for the next release changes it (logd_next.cc).
   FeatureLevel max_feature_level = kMaxFeatureLevel;
 };
 
