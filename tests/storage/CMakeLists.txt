@@ -9,6 +9,7 @@ lignum_test_sources(storage_tests
     format/record_erasure_test.cc
     io/disk_reserve_test.cc
     object/ca_bundle_test.cc
+    object/container_url_test.cc
     parse/container_log_parser_test.cc
     parse/json_record_test.cc
     parse/line_parser_test.cc
