@@ -23,7 +23,7 @@ std::string name_of(const ReplicaId& replica) {
   return "the replica of node " + std::to_string(replica.node.value());
 }
 
-std::unexpected<Error> refuse(const ReplicaId& replica, const std::string& why) {
+std::unexpected<Error> refuse_replica(const ReplicaId& replica, const std::string& why) {
   return fail(Errc::kInvalidArgument, name_of(replica) + " " + why);
 }
 
@@ -49,17 +49,18 @@ Result<void> check_survivors(std::span<const Survivor> survivors) {
     newest = std::max(newest, survivor.membership.recovery);
   for (const Survivor& survivor : survivors) {
     const auto same = [&](const Survivor& other) { return other.self.node == survivor.self.node; };
-    if (std::ranges::count_if(survivors, same) > 1) return refuse(survivor.self, "is listed twice");
+    if (std::ranges::count_if(survivors, same) > 1)
+      return refuse_replica(survivor.self, "is listed twice");
     if (survivor.group != survivors.front().group) {
-      return refuse(survivor.self,
-                    "belongs to a different cluster than " + name_of(survivors.front().self));
+      return refuse_replica(
+          survivor.self, "belongs to a different cluster than " + name_of(survivors.front().self));
     }
     if (survivor.hard_state.recovery < newest) {
-      return refuse(survivor.self, "was excluded by recovery " + std::to_string(newest) +
-                                       " of its group; omit it from the survivors");
+      return refuse_replica(survivor.self, "was excluded by recovery " + std::to_string(newest) +
+                                               " of its group; omit it from the survivors");
     }
     if (survivor.commit > survivor.last.index) {
-      return refuse(survivor.self, "has a commit index beyond the end of its log");
+      return refuse_replica(survivor.self, "has a commit index beyond the end of its log");
     }
   }
   return {};
@@ -94,9 +95,9 @@ Result<RecoveryPlan> plan_recovery(std::span<const Survivor> survivors) {
   std::uint64_t recovery = 0;
   for (const Survivor& survivor : survivors) {
     if (!before.contains(survivor.self)) {
-      return refuse(survivor.self,
-                    "is not a member of the group according to " + name_of(seed.self) +
-                        ", which has the most up-to-date log; omit it from the survivors");
+      return refuse_replica(survivor.self,
+                            "is not a member of the group according to " + name_of(seed.self) +
+                                ", which has the most up-to-date log; omit it from the survivors");
     }
     plan.membership.voters.push_back(survivor.self);
     plan.proven = std::max(plan.proven, survivor.commit);

@@ -255,7 +255,7 @@ namespace {
 
 namespace json = boost::json;
 
-std::string counted(std::uint64_t count, const char* noun) {
+std::string counted_regular(std::uint64_t count, const char* noun) {
   return fmt::format("{} {}{}", grouped(count), noun, count == 1 ? "" : "s");
 }
 
@@ -289,17 +289,17 @@ Summary summary_of(const ReplicaCheck& check, std::size_t members) {
 std::string verdict(const Summary& summary) {
   if (summary.differing != 0) {
     return fmt::format("REPLICAS DIFFER in {} of {}", summary.differing,
-                       counted(summary.shards, "shard"));
+                       counted_regular(summary.shards, "shard"));
   }
-  const std::string what =
-      fmt::format("{}, {}", counted(summary.agreeing, "shard"), counted(summary.records, "record"));
+  const std::string what = fmt::format("{}, {}", counted_regular(summary.agreeing, "shard"),
+                                       counted_regular(summary.records, "record"));
   std::string text =
       summary.nodes == 1
           ? fmt::format("only 1 node responds, with {}: there is nothing to compare", what)
           : fmt::format("{} nodes agree on {}", summary.nodes, what);
   if (summary.agreeing != summary.shards) {
     text += fmt::format("; {} could not be compared",
-                        counted(summary.shards - summary.agreeing, "shard"));
+                        counted_regular(summary.shards - summary.agreeing, "shard"));
   }
   return text;
 }
@@ -330,7 +330,7 @@ void print_text(Terminal& terminal, const ReplicaCheck& check, const Summary& su
   terminal.status(verdict(summary));
 }
 
-json::object json_shard(const ShardVerdict& shard) {
+json::object json_verdict(const ShardVerdict& shard) {
   json::object out;
   out["stream"] = shard.stream;
   out["shard"] = shard.shard.value();
@@ -352,7 +352,7 @@ json::object json_shard(const ShardVerdict& shard) {
 
 void print_json(Terminal& terminal, const ReplicaCheck& check, const Summary& summary) {
   for (const ShardVerdict& shard : check.shards) {
-    if (!shard.records) terminal.data(json::serialize(json_shard(shard)) + "\n");
+    if (!shard.records) terminal.data(json::serialize(json_verdict(shard)) + "\n");
   }
   json::array unreachable;
   for (const auto& [node, error] : check.lost) unreachable.emplace_back(node.value());

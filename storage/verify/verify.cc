@@ -202,7 +202,7 @@ constexpr const char* kUnknownName = "unknown file; logd ignores it";
 // Files that LevelDB writes but never reads.
 constexpr std::array<std::string_view, 3> kDatabaseNotes = {"LOCK", "LOG", "LOG.old"};
 
-std::optional<GroupId> group_of(std::string_view name) {
+std::optional<GroupId> parse_group_name(std::string_view name) {
   const auto number = parse_integer<std::uint32_t>(name);
   return number ? std::optional(GroupId(*number)) : std::nullopt;
 }
@@ -273,7 +273,7 @@ class DirectoryVerifier {
     if (groups_directory_ != nullptr) {
       TRY_ASSIGN(names, groups_directory_->list());
       for (const std::string& name : names) {
-        if (const auto group = group_of(name)) {
+        if (const auto group = parse_group_name(name)) {
           groups_.push_back(*group);
         } else {
           account_unread_file(accounting_, *groups_directory_, name,
@@ -318,7 +318,7 @@ class DirectoryVerifier {
     TRY_ASSIGN(names, snapshot_files_directory_->list());
     for (const std::string& name : names) {
       const std::string path = kSnapshotFilesDirectoryName + ("/" + name);
-      const auto number = group_of(name);
+      const auto number = parse_group_name(name);
       if (!number) {
         account_unread_file(accounting_, *snapshot_files_directory_, name, path, ByteUse::kUnused,
                             kUnknownName);
