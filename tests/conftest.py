@@ -15,8 +15,10 @@ pytest.register_assert_rewrite("tests.bench", "tests.compatibility", "tests.depl
 
 MEMORY = pathlib.Path("/dev/shm")
 MEMORY_BYTES_MIN = 4 << 30
-# These measure the disk, run containers, or follow files, whose inodes tmpfs would never reuse.
-ON_DISK = "tests/bench", "tests/deploy", "tests/e2e/agent"
+# These measure the disk, run containers, follow files, whose inodes tmpfs would never reuse, or
+# depend on the deletion of files, which a node paces only on ext4 and XFS.
+ON_DISK = ("tests/bench", "tests/deploy", "tests/e2e/agent", "tests/e2e/streams/disk_limit_test.py",
+           "tests/e2e/streams/erase_test.py")
 
 
 def pytest_addoption(parser):
@@ -68,14 +70,17 @@ def parent_directory(test_file):
     """Returns where the clusters of a test keep their files, or None for the usual place.
 
     A node spends most of its start in flushes, which take even longer beside a build. Killing a
-    process has the same effect with and without them, so the files are in memory if there is room.
+    process has the same effect with and without them, so the default set of `./dev test` keeps the
+    files in memory if there is room. All other runs use a disk.
     """
-    if "TMPDIR" in os.environ or any(test_file.is_relative_to(ROOT / each) for each in ON_DISK):
+    if any(test_file.is_relative_to(ROOT / each) for each in ON_DISK):
         return None
-    if not os.access(MEMORY, os.W_OK):
+    if "LIGNUM_TEST_QUICKLY" not in os.environ or not os.access(MEMORY, os.W_OK):
         return None
     status = os.statvfs(MEMORY)
-    has_room = status.f_bavail * status.f_frsize >= MEMORY_BYTES_MIN
+    # The size of the mount is only a limit, and may exceed the free memory.
+    free_kib = re.search(r"MemAvailable: *(\d+)", pathlib.Path("/proc/meminfo").read_text())[1]
+    has_room = min(status.f_bavail * status.f_frsize, int(free_kib) << 10) >= MEMORY_BYTES_MIN
     # Some tests write scripts and libraries.
     return MEMORY if has_room and not status.f_flag & os.ST_NOEXEC else None
 

@@ -20,5 +20,5 @@ foreach(archive IN LISTS archives)
   endif()
   lignum_python_test(golden.${release} FILE golden_test.py ARGS -k [${release}] LABELS ${labels}
     TIMEOUT 900)
-  set_tests_properties(golden.${release} PROPERTIES PROCESSORS 2 COST 60)
+  set_tests_properties(golden.${release} PROPERTIES PROCESSORS 3 COST 60)
 endforeach()

@@ -2,8 +2,8 @@
 # tests have been declared, and ignores the names that a preset does not have.
 
 # `./dev test` leaves these out unless it is given --all. A test belongs here if it takes more than
-# about 5 s of CPU time, or needs a browser or a third-party server. A few such tests stay in the
-# default set, because they are the main test of a feature, or of a guarantee in the README.
+# about 5 s of CPU time, is a variant of another end-to-end test, or needs a browser or a third-party
+# server. The main test of each feature, and of each guarantee in the README, stays in the default set.
 set(slow_tests
   Addresses.FindsAllNodesFromOneKnownAddress Addresses.IsolatedNodeLogsHowToRejoin
   Addresses.NodeCanReuseAddressOfLostNode Addresses.RecoversWhenNodesSwapAddresses
@@ -50,12 +50,11 @@ set(slow_tests
   rule_properties.Properties secrets_MissedRotation syslog_several_threads
   Failover.SighupChangesTheSnapshotRate Listing.ListsEachStreamOnceWhileMetadataChanges
   Simulator.ClusterAddsGroupsForItsNodesUnderLoad Simulator.Tier)
-# With TMPDIR, the Python tests use a real disk (tests/conftest.py).
-set_tests_properties(${slow_tests} PROPERTIES LABELS slow ENVIRONMENT TMPDIR=/tmp)
+set_tests_properties(${slow_tests} PROPERTIES LABELS slow)
 
 # Most C++ tests take less time than the start of their process. `./dev test` therefore runs the
-# tests of a source file as one batch, which is named after the file, unless it selects tests.
-if(DEFINED ENV{LIGNUM_TEST_BATCHES})
+# tests of a source file as one batch, which is named after the file, unless it has arguments.
+if(DEFINED ENV{LIGNUM_TEST_QUICKLY})
   foreach(source IN LISTS test_sources)
     set(batch ${tests_of_${source}})
     list(REMOVE_ITEM batch ${slow_tests})
@@ -73,7 +72,7 @@ if(DEFINED ENV{LIGNUM_TEST_BATCHES})
 endif()
 
 # Most tests with real processes wait for timeouts and elections, so ./dev gives ctest three slots for
-# each core. These keep a core busy and have deadlines, so they take two slots.
+# each core. These keep a core busy and have deadlines, so they take three slots.
 set_tests_properties(
   Disaster.RestoresLastBackupAndClientsContinue Failover.KilledLeadersLoseNothing
   Live.ClusterSurvivesEachKindOfFault Live.FeaturesWorkDuringFaults
@@ -84,7 +83,7 @@ set_tests_properties(
   alerts_missed_records http_counts demo_keep tutorial
   planned_restart_OneNode planned_restart_several_threads_OneNode syslog_several_threads
   planned_restart_Haproxy planned_restart_several_threads_Haproxy
-  PROPERTIES PROCESSORS 2)
+  PROPERTIES PROCESSORS 3)
 
 # ctest starts the longest tests first, but a new build directory has no timings yet.
 set_tests_properties(

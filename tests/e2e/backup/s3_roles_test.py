@@ -97,7 +97,8 @@ class Aws(http.server.HTTPServer):
         self.used = []
         env = dict.fromkeys(os.environ) | {
             "AWS_ENDPOINT_URL": self.url, "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
-            "LIGNUM_BACKUP_ENV": self.file, "HOME": self.file.parent}
+            "LIGNUM_BACKUP_ENV": self.file, "HOME": self.file.parent,
+            "RES_OPTIONS": os.environ["RES_OPTIONS"]}
         done = self.cluster.run(self.cluster.programs / "logctl", "backups", "ls", "s3://bucket",
                                 env=env | variables)
         assert done.returncode == code, done.stderr

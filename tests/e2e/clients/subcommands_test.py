@@ -36,14 +36,14 @@ def test_set_changes_only_what_is_given_and_creates_nothing(node):
     node.logctl_error("ingest-rules", "set", "probes", code=2)
     node.logctl_error("ingest-rules", "set", "missing", "--query", "a", code=3)
 
-    node.logctl_error("contexts", "set", "prod", "a:1", code=3)
-    node.logctl("contexts", "add", "prod", "a:1")
-    node.logctl("contexts", "set", "prod", "b:2")
-    assert node.logctl("contexts", "describe", "prod") == "b:2\n"
+    node.logctl_error("contexts", "set", "prod", "127.0.0.1:1", code=3)
+    node.logctl("contexts", "add", "prod", "127.0.0.1:1")
+    node.logctl("contexts", "set", "prod", "127.0.0.1:2")
+    assert node.logctl("contexts", "describe", "prod") == "127.0.0.1:2\n"
 
 
 def test_contexts_warn_of_variables_that_override_them(node):
-    node.logctl("contexts", "add", "staging", "a:1")
+    node.logctl("contexts", "add", "staging", "127.0.0.1:1")
     for words in ["use", "staging"], ["ls"]:
         assert "warning" not in node.run_logctl("contexts", *words).stderr
         for variable in "LOGCTL_LOGIN", "LOGCTL_ENDPOINTS", "LOGCTL_CONTEXT":

@@ -46,7 +46,6 @@ class TestPublishing:
         node.logctl("backups", "create", copy)
         node.logctl("backups", "verify", copy)
 
-    @pytest.mark.slow
     def test_survivor_of_a_lost_quorum_publishes_its_own_history(self, cluster, node, store):
         first, _, survivor = cluster.nodes
         offload(node, store)
@@ -72,7 +71,6 @@ class TestPublishing:
         offload(survivor, store)
         assert survivor.logctl("read", "app", "-o", "raw") == LINES + "kept\n"
 
-    @pytest.mark.slow
     def test_loss_needs_a_confirmation_and_is_audited(self, node, store):
         node.add_user("ada", "--admin")
         offload(node, store)
