@@ -75,7 +75,9 @@ target_compile_options(lignum_flags INTERFACE
 # Options are given by designated initializers, which leave the other fields at their defaults.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(lignum_flags INTERFACE
-    -Wshadow -Wthread-safety -Wno-missing-designated-field-initializers
+    -Wthread-safety -Wno-missing-designated-field-initializers
+    # ./dev lint checks this for each source. In a unity build, it would report the names of others.
+    $<$<NOT:$<BOOL:${LIGNUM_UNITY}>>:-Wshadow>
     # Google Benchmark's macros use __COUNTER__.
     -Wno-c2y-extensions)
 else()
@@ -163,18 +165,11 @@ function(lignum_link_optimized_first name)
 endfunction()
 
 # Compiles a target as the given kind. Link its libraries first.
-#
-# In a unity build, the whole target is one translation unit, so that its headers are parsed and its
-# templates instantiated only once. Its file-local names must therefore be unique.
 function(lignum_compile_as name kind)
   target_link_libraries(${name} PRIVATE lignum_flags fmt::fmt)
   target_compile_options(${name} PRIVATE ${lignum_${kind}_options})
-  set_target_properties(${name} PROPERTIES
-    LIGNUM_KIND ${kind} UNITY_BUILD ${LIGNUM_UNITY} UNITY_BUILD_BATCH_SIZE ${LIGNUM_UNITY_SOURCES})
-  foreach(source IN LISTS LIGNUM_EDITED)
-    set_source_files_properties(${PROJECT_SOURCE_DIR}/${source} PROPERTIES
-      SKIP_UNITY_BUILD_INCLUSION ON)
-  endforeach()
+  set_target_properties(${name} PROPERTIES LIGNUM_KIND ${kind})
+  set_property(GLOBAL APPEND PROPERTY LIGNUM_TARGETS ${name})
   get_target_property(type ${name} TYPE)
   if(type STREQUAL "EXECUTABLE" AND LIGNUM_COLD_FLAGS)
     lignum_link_optimized_first(${name})
@@ -182,6 +177,29 @@ function(lignum_compile_as name kind)
   if(LIGNUM_PCH)
     lignum_use_precompiled_header(${name} ${kind})
   endif()
+endfunction()
+
+# Compiles the sources of a target as one translation unit, or in batches of LIGNUM_UNITY_SOURCES, so
+# that headers are parsed and templates instantiated less often. Their file-local names must be
+# unique. An edited source is compiled alone, but keeps its place in the count, so that the other
+# batches do not change.
+function(lignum_unity name)
+  set_target_properties(${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  get_target_property(directory ${name} SOURCE_DIR)
+  get_target_property(sources ${name} SOURCES)
+  set(batch 0)
+  set(count 0)
+  foreach(source IN LISTS sources)
+    if(LIGNUM_UNITY_SOURCES)
+      math(EXPR batch "${count} / ${LIGNUM_UNITY_SOURCES}")
+      math(EXPR count "${count} + 1")
+    endif()
+    cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY ${directory})
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${PROJECT_SOURCE_DIR} OUTPUT_VARIABLE path)
+    if(NOT path IN_LIST LIGNUM_EDITED)
+      set_property(SOURCE ${source} TARGET_DIRECTORY ${name} PROPERTY UNITY_GROUP ${batch})
+    endif()
+  endforeach()
 endfunction()
 
 # A static library. FRONT_END selects that kind.
@@ -209,6 +227,13 @@ if(LIGNUM_TESTS)
   enable_testing()
   find_package(GTest REQUIRED)
   add_subdirectory(tests)
+endif()
+if(LIGNUM_UNITY)
+  # This comes last, because several directories add sources to the same test program.
+  get_property(targets GLOBAL PROPERTY LIGNUM_TARGETS)
+  foreach(name IN LISTS targets)
+    lignum_unity(${name})
+  endforeach()
 endif()
 if(LIGNUM_MUTANTS)
   add_subdirectory(jepsen/mutants)

@@ -19,7 +19,7 @@ die() {
 # or FILE(MEMBER):(SECTION), after four numbers. Lignum's own files are below the build directory.
 linked_files() {
   sed -nE '/:\(/ { s/^( *[0-9a-f]+){4} +//; s/(\([^()]*\))?:\([^()]*\)$//p; }' ./*.map | sort -u |
-    grep -E '\.[ao]$' | grep -vE '^[^/.].*(/liblignum_[^/]*\.a|\.cc\.o)$'
+    grep -E '\.[ao]$' | grep -vE '^[^/.].*(/liblignum_[^/]*\.a|\.(cc|cxx)\.o)$'
 }
 
 # Libraries such as CLI11 consist of headers, which a link map does not show.
