@@ -37,6 +37,11 @@ block()
   foreach(name product test)
     target_link_libraries(lignum_server_${name}_pch PRIVATE lignum_schema)
   endforeach()
+  # A header must be compiled with the macros of the sources that use it.
+  find_package(GTest REQUIRED)
+  foreach(name test server_test)
+    target_link_libraries(lignum_${name}_pch PRIVATE GTest::gmock)
+  endforeach()
 endblock()
 
 function(lignum_use_precompiled_header name kind)
