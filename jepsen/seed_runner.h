@@ -8,13 +8,13 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <string_view>
 #include <vector>
 
 #include "jepsen/mutants/mutant.h"
 #include "jepsen/mutants/mutant_list.h"
 #include "jepsen/seed_report.h"
+#include "raft/base/function.h"
 
 namespace lignum::jepsen {
 
@@ -30,7 +30,7 @@ struct SeedRunnerOptions {
   // with mutants.
   Mutant mutant = Mutant::kNone;
   // Called for each failed seed. Returns true to stop after this failure. If null, all seeds run.
-  std::function<bool(const FailedSeed&)> last{};
+  CopyableFunction<bool(const FailedSeed&)> last{};
   // Start no further runs after this many seconds; 0: no limit.
   double seconds_max = 0;
   // When this becomes true, running seeds are stopped and no others are started. May be null.

@@ -1,5 +1,5 @@
 # Base types used by every layer, and the Raft core.
-lignum_library(lignum_base SOURCES base/check.cc base/error.cc)
+lignum_library(lignum_base SOURCES base/check.cc base/error.cc base/function.cc)
 
 lignum_library(lignum_raft
   SOURCES

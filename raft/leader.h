@@ -7,11 +7,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
@@ -45,7 +45,7 @@ class Leader {
     Index commit;
     // The ReadIndex round that a heartbeat confirms.
     std::uint64_t read_sequence = 0;
-    std::function<void(const ReplicaId& to, MessageBody body)> send;
+    CopyableFunction<void(const ReplicaId& to, MessageBody body)> send;
     // Collects the requests to the host to send a snapshot to a follower.
     std::vector<SendSnapshot>& snapshots;
 

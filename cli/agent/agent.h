@@ -7,7 +7,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "cli/config/session.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -34,7 +34,7 @@ void configure_follow(const FollowOptions& follow, ClientOptions& options);
 // What a supervisor (cli/agent/namespace_supervisor.h) assigns to one of its agents.
 struct AgentShare {
   // Returns the paths to read, in place of the patterns. Called on the agent's thread.
-  std::function<std::vector<std::string>()> list_files;
+  CopyableFunction<std::vector<std::string>()> list_files;
   // The maximum number of open log files.
   std::size_t open_max = 0;
   // When the supervisor first ran, in nanoseconds since 1970. --from-end skips only older files.

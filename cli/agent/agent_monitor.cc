@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "net/rpc/probe_server.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "storage/text/utf8.h"
 
@@ -71,7 +72,7 @@ std::string AgentMonitor::metrics() {
                         name.ends_with("_total") ? "counter" : "gauge");
   };
   const auto add = [&](std::string_view name, std::string_view help,
-                       const std::function<std::uint64_t(const Report&)>& value) {
+                       const CopyableFunction<std::uint64_t(const Report&)>& value) {
     declare(name, help);
     for (const auto& [key, report] : reports) {
       // Without control characters, fmt quotes a text as Prometheus does.
@@ -79,9 +80,10 @@ std::string AgentMonitor::metrics() {
                           visible(key.first), visible(key.second), value(report));
     }
   };
-  add("records_total", "Records that the cluster has acknowledged", &Report::records);
-  add("lag_bytes", "Bytes of open files that are not acknowledged yet", &Report::lag_bytes);
-  add("waiting_files", "Files whose pod is unknown", &Report::waiting_files);
+  add("records_total", "Records that the cluster has acknowledged", std::mem_fn(&Report::records));
+  add("lag_bytes", "Bytes of open files that are not acknowledged yet",
+      std::mem_fn(&Report::lag_bytes));
+  add("waiting_files", "Files whose pod is unknown", std::mem_fn(&Report::waiting_files));
   add("blocked", "1 if the agent cannot append to the stream",
       [](const Report& report) { return problem_in(report).empty() ? 0U : 1U; });
   declare("api_failing", "1 if the agent cannot watch the Kubernetes API");

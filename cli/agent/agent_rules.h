@@ -4,7 +4,6 @@
 // agent sends native batches, which nodes never change, so it runs the rules itself.
 
 #include <chrono>
-#include <functional>
 #include <future>
 #include <memory>
 #include <string>
@@ -15,6 +14,7 @@
 #include "net/ingest/ingest_rules.h"
 #include "net/ingest/rule_runner.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -28,10 +28,10 @@ class AgentRules {
   struct Deps {
     std::string stream;
     // Returns the stream's rules. poll() calls it on another thread.
-    std::function<Result<Definitions>()> fetch;
+    CopyableFunction<Result<Definitions>()> fetch;
     // Called before any rule is used. An error makes the rules unusable.
-    std::function<Result<void>()> prepare;
-    std::function<void(std::string_view)> tell;
+    CopyableFunction<Result<void>()> prepare;
+    CopyableFunction<void(std::string_view)> tell;
   };
   explicit AgentRules(Deps deps);
 

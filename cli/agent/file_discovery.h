@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "cli/agent/log_file.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -71,7 +71,7 @@ class DirectoryWatcher {
     bool is_certain = false;
   };
   // The caller's filter: returns true for the files that rotated() should return.
-  using IsWanted = std::function<bool(const FileStat& file_stat)>;
+  using IsWanted = CopyableFunction<bool(const FileStat& file_stat)>;
 
   enum class Form : std::uint8_t { kPlain, kCompressed };
 

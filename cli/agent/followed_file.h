@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -26,6 +25,7 @@
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "net/ingest/record_parser.h"
+#include "raft/base/function.h"
 #include "storage/format/record_fields.h"
 
 namespace lignum::cli {
@@ -135,7 +135,7 @@ struct SourceInfo {
   std::vector<Field> fields{};
 };
 // Returns the information for a path, or null if the path must not be read yet. Thread-safe.
-using DescribeSource = std::function<std::shared_ptr<const SourceInfo>(const std::string& path)>;
+using DescribeSource = CopyableFunction<std::shared_ptr<const SourceInfo>(const std::string& path)>;
 
 // A record that is to be appended.
 struct FollowedRecord {

@@ -30,6 +30,7 @@
 #include "cli/agent/rotation_rules.h"
 #include "cli/input/multiline.h"
 #include "net/ingest/record_parser.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -66,12 +67,12 @@ class FileSet {
     // The maximum number of open files.
     std::size_t open_max = std::numeric_limits<std::size_t>::max();
     // If set, it returns the paths to read, and `patterns` and `excluded` are ignored.
-    std::function<std::vector<std::string>()> list_files{};
+    CopyableFunction<std::vector<std::string>()> list_files{};
     // If set, the files of a path are kept open, but not read, until it knows the path.
     DescribeSource describe{};
   };
   // Receives a message for each path that is missing or unreadable.
-  using Notify = std::function<void(const std::string&)>;
+  using Notify = CopyableFunction<void(const std::string&)>;
 
   // `state` is what the last run stored. `now_ns` is the wall clock time in nanoseconds since 1970.
   FileSet(Options options, const FollowState& state, std::int64_t now_ns, Notify tell);
@@ -82,7 +83,7 @@ class FileSet {
 
   // The caller's function that sends the records that read() has produced so far. It returns false
   // if some could not be sent yet, which stops further reading.
-  using Send = std::function<bool()>;
+  using Send = CopyableFunction<bool()>;
   struct Progress {
     // There may be more to read.
     bool busy = false;
@@ -100,7 +101,7 @@ class FileSet {
 
   // The caller's function that returns the position up to which the cluster has acknowledged the
   // records of the file with this number, or nullopt if it has acknowledged none.
-  using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
+  using PositionOf = CopyableFunction<std::optional<std::uint64_t>(std::uint32_t number)>;
   // Closes idle files: those that were renamed or deleted long ago, and others if descriptors are
   // scarce. The state of a closed file is kept for a day. Returns the numbers of the closed files;
   // numbers are never reused.

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -25,6 +24,7 @@
 #include "cli/input/multiline.h"
 #include "net/ingest/record_builder.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::cli {
@@ -44,7 +44,7 @@ namespace lignum::cli {
 class JournalFollower {
  public:
   // Receives a message for each error.
-  using Notify = std::function<void(const std::string&)>;
+  using Notify = CopyableFunction<void(const std::string&)>;
 
   struct Start {
     // The state of the last run.
@@ -78,7 +78,7 @@ class JournalFollower {
   // The caller's function that returns the position up to which the cluster has acknowledged the
   // records of the file with this number (FollowedRecord::file), or nullopt if it has acknowledged
   // none.
-  using PositionOf = std::function<std::optional<std::uint64_t>(std::uint32_t number)>;
+  using PositionOf = CopyableFunction<std::optional<std::uint64_t>(std::uint32_t number)>;
   // Returns the state to store for the next run.
   [[nodiscard]] std::vector<TrackedJournal> tracked_files(const PositionOf& position_of) const;
 

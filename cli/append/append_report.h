@@ -8,7 +8,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -22,6 +21,7 @@
 #include "net/ingest/item_reader.h"
 #include "net/ingest/record_builder.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::cli {
@@ -156,7 +156,7 @@ struct AppendReport {
 // Has its own thread, because the appending thread is blocked during an outage.
 class OutageMonitor {
  public:
-  using Notify = std::function<void(const std::string&)>;
+  using Notify = CopyableFunction<void(const std::string&)>;
 
   // `client` and `stats` must outlive this object. `tell` receives each message, on the monitor's
   // thread.

@@ -16,7 +16,6 @@
 #include <deque>
 #include <expected>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -32,6 +31,7 @@
 #include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
@@ -53,7 +53,7 @@ namespace {
 class BaselineLoad {
  public:
   // Returns the CPU seconds of the server so far.
-  using ServerCpu = std::function<double()>;
+  using ServerCpu = CopyableFunction<double()>;
 
   BaselineLoad(BaselineSocket socket, const Workload& workload);
 

@@ -15,7 +15,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -24,6 +23,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
@@ -45,7 +45,7 @@ class BaselineDisk {
     std::size_t files = 1;
     BaselineMode mode = BaselineMode::kDirect;
     // Called by a worker after tickets were completed. Must not block.
-    std::function<void()> wake;
+    CopyableFunction<void()> wake;
   };
   static constexpr std::size_t kFileBytes = std::size_t{64} << 20;
   static constexpr std::size_t kWorkersMax = 8;

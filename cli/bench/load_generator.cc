@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <future>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include "cli/bench/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/io/thread_name.h"
@@ -289,7 +289,7 @@ constexpr std::uint64_t kInterruptCheckEvery = 4096;
 
 Result<void> for_each_record(Client& client, const std::string& stream,
                              const std::atomic<bool>& interrupted,
-                             const std::function<void(const ReadRecord&)>& visit) {
+                             const CopyableFunction<void(const ReadRecord&)>& visit) {
   TailOptions options;
   options.streams = {stream};
   options.start.kind = TailStart::Kind::kEarliest;

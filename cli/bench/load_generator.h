@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -19,6 +18,7 @@
 #include "cli/bench/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::cli {
@@ -105,7 +105,7 @@ class BenchStreams {
 class AppendLoad final : public AppendListener {
  public:
   // Returns the CPU seconds of the server so far, or nullopt if they are unknown.
-  using ServerCpu = std::function<std::optional<double>()>;
+  using ServerCpu = CopyableFunction<std::optional<double>()>;
 
   // Each of `streams` must have one shard. `verifier` may be null.
   AppendLoad(Client& client, std::vector<std::string> streams, const Workload& workload,

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 
@@ -61,7 +62,7 @@ double median_of(std::vector<double> values) {
 Medians medians_of(const std::vector<RunResult>& runs) {
   constexpr double kNanosPerMicro = 1000;
   constexpr double kMillion = 1e6;
-  const auto over = [&runs](const std::function<double(const RunResult&)>& figure) {
+  const auto over = [&runs](const CopyableFunction<double(const RunResult&)>& figure) {
     std::vector<double> values;
     values.reserve(runs.size());
     for (const RunResult& run : runs) values.push_back(figure(run));
@@ -73,8 +74,8 @@ Medians medians_of(const std::vector<RunResult>& runs) {
     });
   };
   Medians medians{.runs = runs.size(),
-                  .records_per_second = over(&RunResult::records_per_second),
-                  .megabytes_per_second = over(&RunResult::megabytes_per_second),
+                  .records_per_second = over(std::mem_fn(&RunResult::records_per_second)),
+                  .megabytes_per_second = over(std::mem_fn(&RunResult::megabytes_per_second)),
                   .p50 = latency(0.5),
                   .p90 = latency(0.9),
                   .p99 = latency(0.99),

@@ -16,7 +16,6 @@
 #include <cstdint>
 #include <expected>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,6 +36,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/format/compression.h"
 #include "storage/text/units.h"
@@ -83,7 +83,8 @@ Example:
   logctl bench read --stream load)";
 
 Result<std::vector<std::size_t>> list_of(
-    const std::string& text, const std::function<Result<std::uint64_t>(std::string_view)>& parse) {
+    const std::string& text,
+    const CopyableFunction<Result<std::uint64_t>(std::string_view)>& parse) {
   std::vector<std::size_t> values;
   std::string_view rest = text;
   while (true) {
@@ -262,7 +263,7 @@ void progress(Terminal& terminal, const Workload& workload, std::string_view sid
 // Installs an exit hook for its lifetime, so that files are removed if the output pipe closes.
 class ExitHookGuard {
  public:
-  ExitHookGuard(Terminal& terminal, std::function<void()> act) : terminal_(terminal) {
+  ExitHookGuard(Terminal& terminal, CopyableFunction<void()> act) : terminal_(terminal) {
     terminal_.set_exit_hook(std::move(act));
   }
   ~ExitHookGuard() { terminal_.set_exit_hook(nullptr); }

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <expected>
-#include <functional>
 #include <string>
 #include <utility>
 
@@ -13,6 +12,7 @@
 #include "cli/config/session.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -54,8 +54,8 @@ void warn_of_variables(Runtime& runtime, const std::string& context) {
   if (flags.environment_context.value_or(context) != context) warn("LOGCTL_CONTEXT");
 }
 
-Outcome run_with_client(Runtime& runtime, const std::function<Outcome(Session&)>& run,
-                        const std::function<void(ClientOptions&)>& configure) {
+Outcome run_with_client(Runtime& runtime, const CopyableFunction<Outcome(Session&)>& run,
+                        const CopyableFunction<void(ClientOptions&)>& configure) {
   TRY(load_access(runtime));
   const GlobalOptions& global = runtime.global;
   ClientOptions options = global.access.client();

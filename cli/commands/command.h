@@ -7,7 +7,6 @@
 // docs/man/logctl.1.scd, repeats the help texts: change both.
 
 #include <atomic>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +17,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace CLI {  // NOLINT(readability-identifier-naming): third-party name
@@ -39,12 +39,12 @@ struct Runtime {
   // An action that reads a pipe sets this flag. The first signal is then ignored, so that the
   // action can store all input until the writer, which also receives Ctrl-C, closes the pipe.
   std::atomic<bool>& outlasts_writer;
-  std::function<Result<std::shared_ptr<Client>>(ClientOptions)> connect = &Client::connect;
+  CopyableFunction<Result<std::shared_ptr<Client>>(ClientOptions)> connect = &Client::connect;
 };
 
 // A command whose arguments have been validated. Calling it runs the command, and returns the exit
 // code or an error.
-using Action = std::function<Outcome(Runtime&)>;
+using Action = CopyableFunction<Outcome(Runtime&)>;
 
 // One or more top-level commands. An object parses a single command line.
 class Command {
@@ -71,8 +71,8 @@ void warn_of_variables(Runtime& runtime, const std::string& context);
 
 // Connects to the cluster and calls `run`. `configure`, if set, adjusts the client options first.
 [[nodiscard]] Outcome run_with_client(
-    Runtime& runtime, const std::function<Outcome(Session&)>& run,
-    const std::function<void(ClientOptions&)>& configure = nullptr);
+    Runtime& runtime, const CopyableFunction<Outcome(Session&)>& run,
+    const CopyableFunction<void(ClientOptions&)>& configure = nullptr);
 
 // Returns an action that connects to the cluster and calls `run` with `options`.
 template <class Options>

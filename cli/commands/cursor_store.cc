@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <future>
 #include <optional>
 #include <string>
@@ -17,6 +16,7 @@
 #include "cli/config/text_file.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/io/thread_name.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
@@ -73,7 +73,7 @@ Result<void> check_group_flags(const ReadArguments& arguments, const ReadOptions
 }
 
 CursorStore::CursorStore(Session& session, const ReadOptions& options,
-                         std::function<void()> sync_output)
+                         CopyableFunction<void()> sync_output)
     : session_(session), options_(options), sync_output_(std::move(sync_output)) {
   if (!options.group) return;
   group_text_ = fmt::format("consumer group '{}'", visible(*options.group));

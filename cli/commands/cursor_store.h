@@ -4,7 +4,6 @@
 // the offsets of the consumer group of --group. A cursor is the text that Tail::cursor() returns.
 
 #include <chrono>
-#include <functional>
 #include <future>
 #include <optional>
 #include <string>
@@ -14,6 +13,7 @@
 #include "cli/config/session.h"
 #include "net/client/consumer_cursor.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -30,7 +30,7 @@ class CursorStore {
  public:
   // `sync_output` is called before each cursor is stored, and must write all records that the
   // cursor has passed. The references must outlive this object.
-  CursorStore(Session& session, const ReadOptions& options, std::function<void()> sync_output);
+  CursorStore(Session& session, const ReadOptions& options, CopyableFunction<void()> sync_output);
 
   // Returns the saved cursor, if there is one. That of a consumer group covers only `streams`.
   [[nodiscard]] Result<std::optional<std::string>> load(const std::vector<std::string>& streams);
@@ -60,7 +60,7 @@ class CursorStore {
 
   Session& session_;
   const ReadOptions& options_;
-  const std::function<void()> sync_output_;
+  const CopyableFunction<void()> sync_output_;
   bool resumed_ = false;
   // False if the read begins by waiting for a stream that matches its pattern.
   bool has_streams_ = false;

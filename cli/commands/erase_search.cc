@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -218,8 +218,8 @@ class PartJoiner {
 };
 
 Result<void> scan_to_erase(Session& session, TailOptions what,
-                           const std::function<void(const Gap&)>& on_gap,
-                           const std::function<void(const ReadRecord&)>& on_record) {
+                           const CopyableFunction<void(const Gap&)>& on_gap,
+                           const CopyableFunction<void(const ReadRecord&)>& on_record) {
   TRY_ASSIGN(tail, session.client.tail(std::move(what)));
   while (!session.interrupted.load()) {
     TRY_ASSIGN(item, tail->next(kEraseWait));

@@ -5,7 +5,6 @@
 // A split record is one that its writer has stored as several records, its parts, because it was
 // too long (ingest::RecordSplitter). It matches as a whole, with all of its parts.
 
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,6 +12,7 @@
 #include "cli/config/session.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/query/query.h"
 
@@ -29,7 +29,7 @@ struct EraseMatch {
   // False if the record lacks a field that the query compares, and only mentions it in its text.
   bool is_exact = true;
   // Returns the line for the preview.
-  std::function<std::string()> show;
+  CopyableFunction<std::string()> show;
 };
 
 struct EraseSearch {
@@ -38,8 +38,8 @@ struct EraseSearch {
   const query::Query& wanted;
   // If set, a record must also contain these bytes.
   const std::optional<std::string>& text;
-  std::function<void(const EraseMatch&)> on_match;
-  std::function<void(const Gap&)> on_gap;
+  CopyableFunction<void(const EraseMatch&)> on_match;
+  CopyableFunction<void(const Gap&)> on_gap;
 };
 
 // Returns early, without an error, if the session is interrupted. The matches that were reported

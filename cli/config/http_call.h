@@ -7,11 +7,12 @@
 #include <atomic>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -32,7 +33,7 @@ struct HttpCall {
   std::size_t body_bytes_max = std::size_t{4} << 20;
   // If set, it receives each line of a reply with the status 200 as it arrives, and only the rest
   // remains in the body.
-  std::function<void(std::string_view line)> on_line{};
+  CopyableFunction<void(std::string_view line)> on_line{};
 };
 
 struct HttpResult {

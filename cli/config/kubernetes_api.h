@@ -8,7 +8,6 @@
 #include <boost/json/object.hpp>
 #include <boost/json/value.hpp>
 #include <chrono>
-#include <functional>
 #include <initializer_list>
 #include <string>
 #include <string_view>
@@ -16,6 +15,7 @@
 
 #include "cli/config/http_call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -35,7 +35,7 @@ class KubernetesApi {
   [[nodiscard]] Result<void> patch(const std::string& path,
                                    const boost::json::object& changes) const;
   // Receives the type of an event, such as ADDED or BOOKMARK, and its object.
-  using OnEvent = std::function<void(const std::string& type, const boost::json::value& object)>;
+  using OnEvent = CopyableFunction<void(const std::string& type, const boost::json::value& object)>;
   // Watches until the server ends that after `time`, or reports an error. `path` must have a query.
   [[nodiscard]] Result<void> watch(const std::string& path, std::chrono::seconds time,
                                    const OnEvent& on_event) const;

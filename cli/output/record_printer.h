@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <list>
 #include <map>
 #include <optional>
@@ -19,6 +18,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/condition.h"
 #include "storage/text/units.h"
 
@@ -109,7 +109,7 @@ class ContextLines {
 [[nodiscard]] std::string source_key(const ReadRecord& record);
 
 // A function that returns its text with the matches of some query conditions in reverse video.
-using Highlighter = std::function<std::string(std::string_view text)>;
+using Highlighter = CopyableFunction<std::string(std::string_view text)>;
 [[nodiscard]] Highlighter make_highlighter(std::vector<query::Condition> conditions);
 
 // The output formats of print_record(), by the names that parse_output_format() accepts. A template
@@ -156,7 +156,7 @@ struct PrintOptions {
   bool color = false;
   // If set, transforms the formatted text before colors are added, for example as a Highlighter. It
   // is not used for raw, json, json-pretty and logfmt.
-  std::function<std::string(std::string_view)> decorate;
+  CopyableFunction<std::string(std::string_view)> decorate;
 };
 
 // Returns the text of one record with a final newline. A template adds no newline.

@@ -3,13 +3,13 @@
 // Terminal I/O for logctl: standard output and error, tables, and confirmation prompts.
 
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::cli {
 
@@ -55,7 +55,7 @@ class Terminal {
   // that its work is complete, so that it must not exit with 0 when the reader leaves early.
   void require_reader() { reader_required_ = true; }
   // `act` is called before the program ends because output cannot be written. May be null.
-  void set_exit_hook(std::function<void()> act) { exit_hook_ = std::move(act); }
+  void set_exit_hook(CopyableFunction<void()> act) { exit_hook_ = std::move(act); }
 
   // Adds `text` to the buffer for stdout. On a terminal, DEL, the C1 control characters and invalid
   // UTF-8, which JSON serializers leave alone, are replaced by JSON's escapes. The caller must
@@ -95,7 +95,7 @@ class Terminal {
   bool in_progress_ = false;
   // The last line on the terminal may have data.
   bool line_has_data_ = false;
-  std::function<void()> exit_hook_;
+  CopyableFunction<void()> exit_hook_;
   std::string cluster_;
   std::string buffer_;
 };

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdio>
-#include <functional>
 #include <memory>
 #include <ranges>
 #include <string>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "jepsen/explore/cluster_state.h"
+#include "raft/base/function.h"
 
 namespace lignum::jepsen {
 
@@ -88,7 +88,7 @@ class StateSearch {
 }  // namespace
 
 Exploration explore(const Scope& scope,
-                    const std::function<void(const ExplorationProgress&)>& progress) {
+                    const CopyableFunction<void(const ExplorationProgress&)>& progress) {
   Exploration result;
   StateSearch search(scope);
   std::vector<Reached> frontier = search.begin();

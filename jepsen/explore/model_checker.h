@@ -16,9 +16,10 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
+
+#include "raft/base/function.h"
 
 namespace lignum::jepsen {
 
@@ -58,8 +59,8 @@ struct ExplorationProgress {
 
 // Explores until the scope is exhausted or an invariant is violated. Calls `progress` once per
 // depth.
-[[nodiscard]] Exploration explore(const Scope& scope,
-                                  const std::function<void(const ExplorationProgress&)>& progress);
+[[nodiscard]] Exploration explore(
+    const Scope& scope, const CopyableFunction<void(const ExplorationProgress&)>& progress);
 
 // Prints a line per depth to stderr and the result to stdout. Returns 0 if the search is complete
 // and clean, 3 on a violation (and prints the events that led to it), 4 if the state limit was

@@ -4,7 +4,6 @@
 // that the cluster's status names the culprit.
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +17,7 @@
 #include "jepsen/live/timeline.h"
 #include "jepsen/live/workload.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "server/process/outbound_http.h"
 
@@ -36,7 +36,7 @@ class AvailabilityProbes {
 
  private:
   // The argument counts the probe's successes, so that a retry repeats the same operation.
-  using Operation = std::function<Result<void>(std::uint32_t number)>;
+  using Operation = CopyableFunction<Result<void>(std::uint32_t number)>;
 
   void add_probe(ProbeHistory probe, Operation operation) EXCLUDES(mutex_);
   void add_health_check(std::uint32_t node);

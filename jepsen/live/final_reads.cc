@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
@@ -72,7 +72,7 @@ std::optional<std::vector<Ends>> agreed_ends(const std::vector<AuditedNode>& nod
 }  // namespace
 
 Result<void> read_shard(Client& client, const AuditedStream& stream, ShardNumber shard,
-                        const std::function<void(const ReadRecord&)>& visit) {
+                        const CopyableFunction<void(const ReadRecord&)>& visit) {
   TRY_ASSIGN(tail, client.tail({.streams = {stream.name},
                                 .shard = shard,
                                 .start = {.kind = TailStart::Kind::kEarliest}}));
@@ -95,7 +95,7 @@ Result<RetainedLog> read_log(Client& client, const AuditedStream& stream, ShardN
 }
 
 Result<void> read_replicas(const LiveCluster& live_cluster, const AuditedStream& stream,
-                           const std::function<Result<void>(const Replica&)>& read) {
+                           const CopyableFunction<Result<void>(const Replica&)>& read) {
   std::vector<AuditedNode> nodes;
   for (std::uint32_t number = 1; number <= live_cluster.size(); ++number) {
     if (live_cluster.failed(number)) continue;

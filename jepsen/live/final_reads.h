@@ -3,7 +3,6 @@
 // Reads whole shards for the checks of `jepsen live`. A replica is one node's copy of a shard.
 
 #include <cstdint>
-#include <functional>
 #include <vector>
 
 #include "jepsen/check/history.h"
@@ -11,6 +10,7 @@
 #include "jepsen/live/workload.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
@@ -18,7 +18,7 @@ namespace lignum::jepsen::live {
 // Passes every retained record of the shard to `visit`.
 [[nodiscard]] Result<void> read_shard(Client& client, const AuditedStream& stream,
                                       ShardNumber shard,
-                                      const std::function<void(const ReadRecord&)>& visit);
+                                      const CopyableFunction<void(const ReadRecord&)>& visit);
 
 // The IDs of the workload's records from offset `start` on.
 struct RetainedLog {
@@ -39,8 +39,8 @@ struct Replica {
 // again while it fails. Nodes that did not start are skipped. Fails after a minute if the nodes do
 // not converge or a replica cannot be read, which means that the cluster has not recovered. No
 // append may be in progress.
-[[nodiscard]] Result<void> read_replicas(const LiveCluster& live_cluster,
-                                         const AuditedStream& stream,
-                                         const std::function<Result<void>(const Replica&)>& read);
+[[nodiscard]] Result<void> read_replicas(
+    const LiveCluster& live_cluster, const AuditedStream& stream,
+    const CopyableFunction<Result<void>(const Replica&)>& read);
 
 }  // namespace lignum::jepsen::live

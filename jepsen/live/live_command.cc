@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <random>
@@ -23,6 +22,7 @@
 #include "jepsen/live/live_run.h"
 #include "jepsen/live/process.h"
 #include "jepsen/live/sandbox.h"
+#include "raft/base/function.h"
 #include "storage/text/units.h"
 
 namespace lignum::jepsen::live {
@@ -174,7 +174,7 @@ report could not be written, 130 interrupted.
 
 }  // namespace
 
-std::function<int()> add_live_command(CLI::App& app, const std::string& command) {
+CopyableFunction<int()> add_live_command(CLI::App& app, const std::string& command) {
   const auto words = std::make_shared<Words>();
   CLI::App* const live = app.add_subcommand(
       "live",

@@ -3,8 +3,9 @@
 // The `jepsen live` command, which injects faults into a cluster of real logd processes and checks
 // what the clients observed.
 
-#include <functional>
 #include <string>
+
+#include "raft/base/function.h"
 
 // NOLINTNEXTLINE(readability-identifier-naming): of the library
 namespace CLI {
@@ -16,6 +17,6 @@ namespace lignum::jepsen::live {
 // Adds the `live` command to `app`. `command` is the full command line, which the report shows so
 // that the run can be repeated. Call the returned function after parsing; it runs the command and
 // returns the exit code.
-[[nodiscard]] std::function<int()> add_live_command(CLI::App& app, const std::string& command);
+[[nodiscard]] CopyableFunction<int()> add_live_command(CLI::App& app, const std::string& command);
 
 }  // namespace lignum::jepsen::live

@@ -4,7 +4,6 @@
 // processes, and the observer that tracks which node leads each Raft group meanwhile.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -21,6 +20,7 @@
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/timeline.h"
 #include "net/client/client.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 
@@ -87,7 +87,7 @@ class LiveNemesis {
   void inject(const std::vector<PlannedFault>& plan, double seconds);
   // Like inject(), but a fault that ends late postpones the others, so that none overlap. `judge`
   // is called just before each is healed, with the second of the run at which it began.
-  using Judge = std::function<void(const FaultKind& kind, const Nodes& nodes, double from)>;
+  using Judge = CopyableFunction<void(const FaultKind& kind, const Nodes& nodes, double from)>;
   void inject_in_sequence(const std::vector<PlannedFault>& plan, const Judge& judge);
   // Returns the faults that were injected, with their times, for the report.
   [[nodiscard]] const std::vector<FaultInterval>& faults() const { return faults_; }

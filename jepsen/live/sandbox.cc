@@ -15,12 +15,12 @@
 
 #include <cstdio>
 #include <filesystem>
-#include <functional>
 #include <optional>
 
 #include <fmt/format.h>
 #include "jepsen/live/process.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 
 namespace lignum::jepsen::live {
 
@@ -81,7 +81,7 @@ void mount_directory() {
 }
 
 // In the child. Never returns.
-[[noreturn]] void live(const Sandbox& sandbox, const std::function<int(const Sandbox&)>& run) {
+[[noreturn]] void live(const Sandbox& sandbox, const CopyableFunction<int(const Sandbox&)>& run) {
   // Ctrl-C reaches the terminal's whole process group, and logd must not receive it.
   ::setsid();
   ::signal(SIGTERM, end_all);
@@ -118,7 +118,7 @@ bool Sandbox::disks() const {
   return kind == Kind::kRoot && ::access("/dev/loop-control", W_OK) == 0;
 }
 
-int run_in_sandbox(const std::function<int(const Sandbox&)>& run) {
+int run_in_sandbox(const CopyableFunction<int(const Sandbox&)>& run) {
   sigset_t signals{};
   ::sigemptyset(&signals);
   for (const int signal : {SIGCHLD, SIGINT, SIGTERM, SIGHUP}) ::sigaddset(&signals, signal);

@@ -14,7 +14,8 @@
 
 #include <cstdint>
 #include <filesystem>
-#include <functional>
+
+#include "raft/base/function.h"
 
 namespace lignum::jepsen::live {
 
@@ -37,6 +38,6 @@ struct Sandbox {
 
 // Calls `run` in a sandbox and returns its exit code; 5 if it was killed by a signal, 130 after
 // Ctrl-C. The process must still be single-threaded.
-[[nodiscard]] int run_in_sandbox(const std::function<int(const Sandbox&)>& run);
+[[nodiscard]] int run_in_sandbox(const CopyableFunction<int(const Sandbox&)>& run);
 
 }  // namespace lignum::jepsen::live

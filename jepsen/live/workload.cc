@@ -23,6 +23,7 @@
 #include "net/routing/hash_ring.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -190,7 +191,7 @@ void Workload::start() {
   }
 }
 
-void Workload::add(std::move_only_function<void(StopSignal&)> client) {
+void Workload::add(MoveOnlyFunction<void(StopSignal&)> client) {
   threads_.emplace_back(std::move(client), std::ref(stop_));
 }
 

@@ -5,7 +5,6 @@
 // which are checked against the logs at the end of the run.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -15,6 +14,7 @@
 #include "jepsen/live/recorder.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 
 namespace lignum::jepsen::live {
@@ -55,7 +55,7 @@ class Workload {
 
   void start();
   // Runs a further client on its own thread. It must return soon after the signal.
-  void add(std::move_only_function<void(StopSignal&)> client);
+  void add(MoveOnlyFunction<void(StopSignal&)> client);
   // Stops issuing operations and waits until every append has an outcome.
   void stop();
 

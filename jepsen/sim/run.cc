@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -41,6 +40,7 @@
 #include "jepsen/sim/workload/upgrade_workload.h"
 #include "jepsen/sim/workload/workload.h"
 #include "net/peer/peer_message.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -74,7 +74,7 @@ void add_violation(const World& world, RunReport& report) {
 }
 
 // Runs in a separate world.
-void run_scenario(const RunPlan& plan, const std::function<void(World&)>& play,
+void run_scenario(const RunPlan& plan, const CopyableFunction<void(World&)>& play,
                   std::FILE* trace_output, RunReport& report) {
   World world(plan.seed, trace_output);
   play(world);
@@ -183,7 +183,7 @@ class Run final : public NodeObserver {
 
  private:
   // Runs until `done`. Returns false if `until` is reached or a violation occurs.
-  bool steps(MonotonicTime until, const std::function<bool()>& done) {
+  bool steps(MonotonicTime until, const CopyableFunction<bool()>& done) {
     while (!done()) {
       if (world_.violation()) return false;
       const auto next = world_.queue.next();
@@ -333,7 +333,7 @@ class Run final : public NodeObserver {
 
   // Calls `missing` once a second until it returns an empty text. After `limit`, that text is a
   // violation.
-  bool poll(Duration limit, const std::function<std::string()>& missing) {
+  bool poll(Duration limit, const CopyableFunction<std::string()>& missing) {
     std::string left;
     MonotonicTime next_check;
     const auto done = [&] {
@@ -646,7 +646,7 @@ class Run final : public NodeObserver {
 
 RunReport run_plan(const RunPlan& plan, std::FILE* trace_output) {
   RunReport report{.seed = plan.seed};
-  const auto then = [&](bool wanted, const std::function<void(World&)>& play) {
+  const auto then = [&](bool wanted, const CopyableFunction<void(World&)>& play) {
     if (wanted && report.verdict == Verdict::kClean) run_scenario(plan, play, trace_output, report);
   };
   if (plan.only_steady_faults) {

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
 
@@ -34,7 +34,7 @@ using BackupLosses = std::map<std::string, std::string>;
 
 struct BackupOptions {
   // Called after each request. An error aborts the backup, and the next backup resumes it.
-  std::function<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
+  CopyableFunction<Result<void>(const BackupProgress&)> progress = [](const BackupProgress&) {
     return Result<void>();
   };
   // The size at which a bundle is closed. A bundle is a stored object that holds compressed record
@@ -59,7 +59,7 @@ struct BackupOptions {
   // May call its argument on several threads at once, each with its own connection to the store,
   // and returns when all calls have. They copy different groups; the caller's thread copies the
   // rest.
-  std::function<void(const std::function<void(storage::ObjectStore&)>&)> run_workers{};
+  CopyableFunction<void(const CopyableFunction<void(storage::ObjectStore&)>&)> run_workers{};
   // The operator has chosen this copy of the cluster as the owner of the tier.
   bool claims = false;
   std::size_t sublist_bundles = kSublistBundles;

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <ranges>
 #include <set>
@@ -20,6 +19,7 @@
 #include "net/proto/backup.pb.h"
 #include "net/proto/parse_proto.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
@@ -47,7 +47,7 @@ class Needs {
   // The objects in question. The methods take out the needed ones.
   std::set<std::string> unneeded;
   // If set, receives every needed object. A sublist that is gone then only sets `skipped`.
-  std::function<void(const schema::ObjectName&)> on_needed;
+  CopyableFunction<void(const schema::ObjectName&)> on_needed;
   bool skipped = false;
 
   Result<void> keep(const schema::GroupBackup& group) {
@@ -347,9 +347,9 @@ Result<void> check_tier_unused(BackupRepository& repository, WallTime now) {
                           human_duration(std::chrono::ceil<std::chrono::seconds>(kTierInUseFor))));
 }
 
-Result<Expired> remove_backups(BackupRepository& repository,
-                               const std::function<Result<void>(const Expired&, double)>& progress,
-                               bool including_tier) {
+Result<Expired> remove_backups(
+    BackupRepository& repository,
+    const CopyableFunction<Result<void>(const Expired&, double)>& progress, bool including_tier) {
   constexpr std::size_t kObjectsPerStep = 256;
   TRY(check_removable(repository, including_tier));
   Expired removed;
@@ -389,7 +389,8 @@ Result<bool> inherit_tier(BackupRepository& heir, BackupRepository& parent, cons
   return fail(Errc::kUnavailable, "the backup has expired during the restore; choose a later one");
 }
 
-Result<bool> copy_inherited(BackupRepository& repository, const std::function<bool()>& must_pause) {
+Result<bool> copy_inherited(BackupRepository& repository,
+                            const CopyableFunction<bool()>& must_pause) {
   TRY_ASSIGN(names, repository.backups());
   if (names.empty()) return false;
   TRY_ASSIGN(newest, repository.backup(names.front()));

@@ -9,13 +9,13 @@
 // expire_backups() and remove_backups() fail with kUnsupported and delete nothing.
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
 
@@ -77,7 +77,7 @@ inline constexpr Duration kTierInUseFor = 3 * kDay;
 // `progress` is called regularly with the fraction done; an error aborts the removal.
 [[nodiscard]] Result<Expired> remove_backups(
     BackupRepository& repository,
-    const std::function<Result<void>(const Expired&, double part)>& progress,
+    const CopyableFunction<Result<void>(const Expired&, double part)>& progress,
     bool including_tier = false);
 
 // Lets the restored cluster `heir` read the objects of `backup` from `parent`, which is at `url`,
@@ -90,6 +90,6 @@ inline constexpr Duration kTierInUseFor = 3 * kDay;
 // returns true. The next call resumes. Once all are here and the newest backup is complete, ends
 // the hold and the dependency, and returns true.
 [[nodiscard]] Result<bool> copy_inherited(BackupRepository& repository,
-                                          const std::function<bool()>& must_pause);
+                                          const CopyableFunction<bool()>& must_pause);
 
 }  // namespace lignum::net

@@ -5,7 +5,6 @@
 // group stores the cluster metadata.
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/proto/tier_head.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -28,7 +28,7 @@ class ClusterReader {
  public:
   // Sends a request to the leader of its group and returns the result, retrying transient failures.
   // The simulator's implementation runs events until the reply arrives.
-  using SendRequest = std::function<CallResult(wire::Request)>;
+  using SendRequest = CopyableFunction<CallResult(wire::Request)>;
   explicit ClusterReader(SendRequest send_request) : send_request_(std::move(send_request)) {}
 
   struct Cluster {

@@ -9,7 +9,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -91,14 +91,14 @@ class RaftGroupBackup {
     BackupRepository& repository;
     GroupId group;
     // Returns false if the store has lost the named bundle of the last backup.
-    std::function<bool(const schema::ObjectName&)> object_exists;
+    CopyableFunction<bool(const schema::ObjectName&)> object_exists;
     // A bundle is closed once its batches reach this size.
     std::size_t bundle_bytes = 0;
     // Called after each request with the amount read. An error aborts the copy.
-    std::function<Result<void>(std::uint64_t records, std::uint64_t bytes)> progress;
+    CopyableFunction<Result<void>(std::uint64_t records, std::uint64_t bytes)> progress;
     // Saves the list of bundles copied so far, so that an interrupted backup can resume. Called
     // periodically, and at the end of a large copy.
-    std::function<Result<void>(const schema::BundleList&)> keep;
+    CopyableFunction<Result<void>(const schema::BundleList&)> keep;
     // As ClusterReader::State::has_compacted_shards.
     bool has_compacted_shards = false;
     // The time of the store.

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <optional>
 #include <ranges>
@@ -31,6 +30,7 @@
 #include "net/tls/cluster_keys.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -164,7 +164,7 @@ Error named(const Error& error, std::string_view name) {
 // Reads an object and applies `check` to it. If the object was deleted, overwritten or made
 // unreadable, a noncurrent version that passes the check takes its place.
 Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const std::string& name,
-                                           const std::function<Result<void>(Bytes)>& check) {
+                                           const CopyableFunction<Result<void>(Bytes)>& check) {
   auto bytes = store.get(name);
   const Result<void> checked = bytes ? check(*bytes) : std::unexpected(bytes.error());
   if (checked) return bytes;
@@ -179,7 +179,7 @@ Result<std::vector<std::byte>> get_checked(storage::ObjectStore& store, const st
 // True if `record` and `shards` describe the same range for every wanted shard, apart from lost
 // records.
 bool are_same(const schema::BundleRecord& record, const BundleShards& shards,
-              const std::function<bool(ShardKey)>& wanted) {
+              const CopyableFunction<bool(ShardKey)>& wanted) {
   const auto is_stored = [&](const schema::BundleShard& stated) {
     return stated.first() + stated.lost() != stated.end() && (!wanted || wanted(key_of(stated)));
   };
@@ -218,7 +218,7 @@ bool matches_record(const schema::BundleList& sublist, const schema::BundleRecor
 }
 
 Result<std::vector<Entry>> decode_column_bundle(GroupId group, const Payload& bytes,
-                                                const std::function<bool(ShardKey)>& wanted) {
+                                                const CopyableFunction<bool(ShardKey)>& wanted) {
   TRY_ASSIGN(segment, storage::open_column_bundle(group, bytes, "corrupt bundle"));
   return storage::read_column_bundle(*segment, wanted);
 }
@@ -340,7 +340,7 @@ Result<void> BackupRepository::lock(const schema::ObjectName& object, WallTime u
 }
 
 Result<void> BackupRepository::for_each(
-    std::size_t count, const std::function<Result<void>(BackupRepository&, std::size_t)>& work) {
+    std::size_t count, const CopyableFunction<Result<void>(BackupRepository&, std::size_t)>& work) {
   return store_.for_each(count, [&](storage::ObjectStore& store, std::size_t i) {
     BackupRepository repository(store, cluster_, keys_);
     return work(repository, i);
@@ -555,9 +555,9 @@ Result<schema::BundleList> BackupRepository::list(const schema::GroupBackup& gro
   return fail(Errc::kCorrupt, fmt::format("{}: its bundles are not contiguous", name));
 }
 
-Result<std::vector<Entry>> BackupRepository::bundle(GroupId group,
-                                                    const schema::BundleRecord& record,
-                                                    const std::function<bool(ShardKey)>& wanted) {
+Result<std::vector<Entry>> BackupRepository::bundle(
+    GroupId group, const schema::BundleRecord& record,
+    const CopyableFunction<bool(ShardKey)>& wanted) {
   const std::string name = path_of(record.object());
   TRY_ASSIGN(bytes, get_data(record.object()));
   auto batches = record.has_sidecar()

@@ -38,7 +38,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -51,6 +50,7 @@
 #include "net/backup/backup_crypto.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -89,7 +89,7 @@ inline constexpr const char* kTierParentFile = "parent";
 
 // Has the cluster sign `digest` with its private key, and returns the signature.
 // ClusterReader::sign() is such a function.
-using BackupSigner = std::function<Result<std::string>(const std::string& digest)>;
+using BackupSigner = CopyableFunction<Result<std::string>(const std::string& digest)>;
 
 // Reads and writes the objects of one cluster. Every read verifies size, hash and encoding. Errors
 // name the object: kCorrupt if it is corrupt, kNotFound if it is missing, kUnsupported if it is
@@ -111,7 +111,8 @@ class BackupRepository {
   // Calls `work` for each number below `count`, as ObjectStore::for_each() does: possibly on
   // several threads. It must use only the repository that it is given.
   [[nodiscard]] Result<void> for_each(
-      std::size_t count, const std::function<Result<void>(BackupRepository&, std::size_t)>& work);
+      std::size_t count,
+      const CopyableFunction<Result<void>(BackupRepository&, std::size_t)>& work);
 
   // The marker says that the directory holds a tier. It must be written before the first object of
   // the tier. It lies in backups/, where version 1.0 takes it for the newest backup, of a newer
@@ -176,7 +177,7 @@ class BackupRepository {
   // yields only those shards.
   [[nodiscard]] Result<std::vector<Entry>> bundle(
       GroupId group, const schema::BundleRecord& record,
-      const std::function<bool(ShardKey)>& wanted = nullptr);
+      const CopyableFunction<bool(ShardKey)>& wanted = nullptr);
 
   using Bundles = std::vector<schema::BundleRecord>;
   // Returns the bundles that an entry of a group's list stands for. A sublist is read from either

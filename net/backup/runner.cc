@@ -4,7 +4,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <future>
 #include <optional>
 #include <span>
@@ -22,6 +21,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -98,7 +98,7 @@ Result<BackupResult> run_live_backup(const BackupRunOptions& backup, storage::Ob
     if (backup.stop) return fail(Errc::kCancelled, "interrupted");
     return {};
   };
-  const auto run_workers = [&](const std::function<void(storage::ObjectStore&)>& work) {
+  const auto run_workers = [&](const CopyableFunction<void(storage::ObjectStore&)>& work) {
     const auto worker = [&]() noexcept {
       set_thread_name("backup-worker");
       const auto handler = backup.yield_handler();

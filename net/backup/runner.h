@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/backup/backup_retention.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/yield_point.h"
 #include "storage/object/object_store.h"
@@ -39,7 +39,7 @@ class ProgressMeter {
   // `action` is the first word of each line, such as "copied". `show` is called at most once per
   // `every`, starting after the first interval.
   ProgressMeter(std::string action, std::chrono::milliseconds every,
-                std::function<void(const std::string&)> show)
+                CopyableFunction<void(const std::string&)> show)
       : action_(std::move(action)), every_(every), show_(std::move(show)) {}
 
   // `part` is the fraction done, from 0 to 1, or 0 if unknown.
@@ -48,7 +48,7 @@ class ProgressMeter {
  private:
   const std::string action_;
   const std::chrono::milliseconds every_;
-  const std::function<void(const std::string&)> show_;
+  const CopyableFunction<void(const std::string&)> show_;
   const std::chrono::steady_clock::time_point start_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point shown_ = start_;
 };
@@ -73,7 +73,7 @@ struct BackupRunOptions {
   // there are several, each connects to `url`, which must be that of the store.
   std::size_t workers = 1;
   std::string url{};
-  std::function<std::unique_ptr<YieldHandler>()> yield_handler = [] { return nullptr; };
+  CopyableFunction<std::unique_ptr<YieldHandler>()> yield_handler = [] { return nullptr; };
 };
 
 // Connects to the cluster, and calls make_backup(). Blocks.

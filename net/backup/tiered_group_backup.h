@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -34,14 +34,14 @@ class TieredGroupBackup final : public RaftGroupBackup {
     std::size_t sublist_bundles = 0;
     std::uint64_t rewrite_bytes_min = 0;
     // Returns an object's modification time. kNotFound if it is missing or has changed.
-    std::function<Result<WallTime>(const schema::ObjectName&)> confirm;
+    CopyableFunction<Result<WallTime>(const schema::ObjectName&)> confirm;
     // Receives each old sublist with its bundles.
-    std::function<void(const schema::BundleRecord&, const Bundles&)> on_read;
+    CopyableFunction<void(const schema::BundleRecord&, const Bundles&)> on_read;
     // Receives each bundle and damaged sublist of the new list that the store has.
-    std::function<void(const schema::BundleRecord&)> need;
+    CopyableFunction<void(const schema::BundleRecord&)> need;
     // Receives the shards and the period of lost records, and the cause. Returns true if the
     // operator has accepted that loss.
-    std::function<bool(const schema::BundleRecord&, const Error&)> on_loss;
+    CopyableFunction<bool(const schema::BundleRecord&, const Error&)> on_loss;
   };
   TieredGroupBackup(const Deps& deps, TierDeps tier)
       : RaftGroupBackup(deps), tier_(std::move(tier)) {}

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <set>
 #include <span>
@@ -15,6 +14,7 @@
 #include "net/backup/sublist.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -30,7 +30,7 @@ namespace {
 class Checker {
  public:
   Checker(storage::ObjectStore& store,
-          const std::function<Result<void>(const BackupVerification&)>& progress,
+          const CopyableFunction<Result<void>(const BackupVerification&)>& progress,
           const BackupKeys& keys)
       : store_(store), progress_(progress), keys_(keys) {}
 
@@ -208,7 +208,7 @@ class Checker {
   }
 
   storage::ObjectStore& store_;
-  const std::function<Result<void>(const BackupVerification&)>& progress_;
+  const CopyableFunction<Result<void>(const BackupVerification&)>& progress_;
   const BackupKeys& keys_;
   BackupVerification found_;
   // The chains after each bundle, by its record in the list and the chains before it.
@@ -331,7 +331,7 @@ Result<void> ShardChains::check(const schema::GroupState& state) const {
 
 Result<BackupVerification> verify_backups(
     storage::ObjectStore& store,
-    const std::function<Result<void>(const BackupVerification&)>& progress,
+    const CopyableFunction<Result<void>(const BackupVerification&)>& progress,
     const BackupKeys& keys) {
   return Checker(store, progress, keys).run();
 }

@@ -5,7 +5,6 @@
 // list of bundles, which are objects that hold compressed record batches.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <set>
 #include <span>
@@ -16,6 +15,7 @@
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/object/object_store.h"
@@ -99,7 +99,7 @@ struct BackupVerification {
 // Fails if the store does. `progress` is called after each object; an error ends the check.
 [[nodiscard]] Result<BackupVerification> verify_backups(
     storage::ObjectStore& store,
-    const std::function<Result<void>(const BackupVerification&)>& progress,
+    const CopyableFunction<Result<void>(const BackupVerification&)>& progress,
     const BackupKeys& keys = {});
 
 }  // namespace lignum::net

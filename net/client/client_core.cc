@@ -20,6 +20,7 @@
 #include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -82,7 +83,7 @@ ClientCore::ClientCore(Options options)
   CHECK(!endpoints_.empty());
 }
 
-void ClientCore::start(std::function<void(std::optional<Error>)> done, MonotonicTime now) {
+void ClientCore::start(CopyableFunction<void(std::optional<Error>)> done, MonotonicTime now) {
   std::vector<std::string> addresses;
   for (const std::string& address : endpoints_) {
     if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);

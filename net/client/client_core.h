@@ -22,6 +22,7 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -56,7 +57,7 @@ class ClientCore {
     std::string user;
     std::string key;
     // If not null, returns the JWT that each new connection presents instead of a key.
-    std::function<std::string()> jwt{};
+    CopyableFunction<std::string()> jwt{};
     // If not empty, the client is a proxy: each request names the user for whom it is sent
     // (HelloRequest.acts_for_others). Requests that the client itself originates, such as routing
     // refreshes, name this user.
@@ -103,7 +104,7 @@ class ClientCore {
   // Must be called first, once. Dials the endpoints in order, the next one after 250 ms or when one
   // fails, as in RFC 8305, and calls `done` without an error when the first one responds. If none
   // does, the error is kUnavailable and names the problem of each endpoint.
-  void start(std::function<void(std::optional<Error>)> done, MonotonicTime now);
+  void start(CopyableFunction<void(std::optional<Error>)> done, MonotonicTime now);
 
   // Starts a call. Its result is returned by take_ended().
   void call(Call call, MonotonicTime now);
@@ -164,7 +165,7 @@ class ClientCore {
     std::optional<ConnectionId> bypassed{};
   };
   struct Starting {
-    std::function<void(std::optional<Error>)> done;
+    CopyableFunction<void(std::optional<Error>)> done;
     // The distinct endpoints. The first `dialed` ones have been sent a request.
     std::vector<std::string> addresses{};
     std::size_t dialed = 0;

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -18,6 +17,7 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -71,7 +71,7 @@ class ConnectionCore {
     // The user's secret key.
     std::string key;
     // If not null, returns the JWT that each new connection presents instead of a key.
-    std::function<std::string()> jwt{};
+    CopyableFunction<std::string()> jwt{};
     bool acts_for_others = false;  // each request names the user for whom it is sent
     Duration connect_timeout = 5 * kSecond;
     Duration ping_after = kSecond;
@@ -81,10 +81,10 @@ class ConnectionCore {
     std::uint64_t seed = 0;
     // Called with the cluster ID from each hello reply, before any request is sent. An error closes
     // the connection. If null, any cluster is accepted.
-    std::function<Result<void>(const std::string&)> admit_cluster = nullptr;
+    CopyableFunction<Result<void>(const std::string&)> admit_cluster = nullptr;
     // Called with the address when the connection fails, but not for further attempts that fail
     // too. May be null.
-    std::function<void(const std::string&)> on_unreachable = nullptr;
+    CopyableFunction<void(const std::string&)> on_unreachable = nullptr;
   };
 
   // The largest sizes that the server accepts, from its reply to the hello. The defaults apply

@@ -3,7 +3,6 @@
 // Endpoints and connection strings: how a client locates a cluster and authenticates to it. Parsing
 // does no name resolution.
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -12,6 +11,7 @@
 #include "net/client/client.h"
 #include "net/tls/tls_session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum {
 
@@ -69,7 +69,7 @@ struct ClientAccess {
   std::string user;
   std::string key;
   // Returns the current JWT; null for other credentials. Called on one thread.
-  std::function<std::string()> jwt{};
+  CopyableFunction<std::string()> jwt{};
   // From the connection string if it has any, otherwise from the options.
   std::vector<std::string> endpoints;
 };

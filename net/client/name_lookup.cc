@@ -15,6 +15,7 @@
 #include <string>
 #include <utility>
 
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "storage/io/thread_name.h"
@@ -74,7 +75,7 @@ class NameLookups {
 // The lookup's thread does not post the result, because it may outlive the caller's context.
 void poll_name(const boost::asio::any_io_executor& executor,
                const std::shared_ptr<PendingName>& name, Duration pause,
-               std::move_only_function<NameLookupDone> done) {
+               MoveOnlyFunction<NameLookupDone> done) {
   const auto timer = std::make_shared<boost::asio::steady_timer>(executor, pause);
   timer->async_wait([timer, name, pause, done = std::move(done)](const auto& /*error*/) mutable {
     NameLookups::instance().collect();
@@ -87,7 +88,7 @@ void poll_name(const boost::asio::any_io_executor& executor,
 }  // namespace
 
 void look_up_name(const boost::asio::any_io_executor& executor, const std::string& host,
-                  const std::string& port, std::move_only_function<NameLookupDone> done) {
+                  const std::string& port, MoveOnlyFunction<NameLookupDone> done) {
   boost::system::error_code error;
   const auto numeric =
       NameResolver(executor).resolve(host, port, NameResolver::numeric_host, error);

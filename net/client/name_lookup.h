@@ -8,8 +8,9 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/system/error_code.hpp>
-#include <functional>
 #include <string>
+
+#include "raft/base/function.h"
 
 namespace lignum::net {
 
@@ -20,6 +21,6 @@ using NameLookupDone = void(boost::system::error_code,
 // name that is being looked up has one thread in the process, for which nothing waits at the end.
 // Results are not cached. Thread-safe.
 void look_up_name(const boost::asio::any_io_executor& executor, const std::string& host,
-                  const std::string& port, std::move_only_function<NameLookupDone> done);
+                  const std::string& port, MoveOnlyFunction<NameLookupDone> done);
 
 }  // namespace lignum::net

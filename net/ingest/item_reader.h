@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +14,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/parse/container_log_parser.h"
 
@@ -54,7 +54,7 @@ struct Item {
 // was truncated while being written, or that lost its last writes in a crash.
 class ItemReader {
  public:
-  using Source = std::function<Result<std::size_t>(char* buffer, std::size_t bytes)>;
+  using Source = CopyableFunction<Result<std::size_t>(char* buffer, std::size_t bytes)>;
 
   struct Options {
     InputFormat format = InputFormat::kLines;

@@ -22,6 +22,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
@@ -229,7 +230,7 @@ bool RuleRunner::select(std::string_view stream) {
 }
 
 bool RuleRunner::select(std::string_view stream,
-                        const std::function<bool(const IngestRule&)>& wanted) {
+                        const CopyableFunction<bool(const IngestRule&)>& wanted) {
   stream_ = stream;
   selected_.clear();
   for (std::size_t i = 0; i < rules_->all().size(); ++i) {

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <set>
 #include <span>
@@ -17,6 +16,7 @@
 #include "net/ingest/ingest_rules.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/format/decoded_record.h"
 #include "storage/format/record_batch.h"
 #include "storage/query/pipeline/executor.h"
@@ -64,7 +64,7 @@ class RuleRunner {
   // Sets the stream of the next records, and selects its rules. Returns false if it has none.
   bool select(std::string_view stream);
   // The same, but selects the rules for which `wanted` is true.
-  bool select(std::string_view stream, const std::function<bool(const IngestRule&)>& wanted);
+  bool select(std::string_view stream, const CopyableFunction<bool(const IngestRule&)>& wanted);
 
   // Runs the selected rules. If `record` passed RecordSplitter::check(), it still does.
   //

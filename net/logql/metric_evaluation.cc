@@ -8,7 +8,6 @@
 #include <cmath>
 #include <cstddef>
 #include <expected>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -27,6 +26,7 @@
 #include "net/logql/template.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/query/match_cancellation.h"
 
@@ -66,7 +66,7 @@ std::unexpected<Error> refuse_series(const SeriesLabels& labels, std::string_vie
 // A function from label sets to label sets that runs once for each, not once for each point.
 class LabelMapping {
  public:
-  using Function = std::function<Result<SeriesLabels>(SeriesLabels)>;
+  using Function = CopyableFunction<Result<SeriesLabels>(SeriesLabels)>;
 
   LabelMapping(MetricArena& arena, Function function)
       : arena_(arena), function_(std::move(function)) {}

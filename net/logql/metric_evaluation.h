@@ -4,13 +4,13 @@
 // HTTP API and for alerts. It applies aggregations, binary operators and label_replace to the
 // results of range aggregations such as rate(...[5m]) (range_aggregation.h). Does no I/O.
 
-#include <functional>
 #include <vector>
 
 #include "net/client/client.h"
 #include "net/logql/metric_expr.h"
 #include "net/logql/range_aggregation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::logql {
@@ -27,7 +27,7 @@ struct LokiSeries {
 
 // Reads the log lines that a range aggregation selects, and adds them to the samples. Called once
 // for each range aggregation in the query.
-using SampleSource = std::function<Result<void>(const RangeAggregation&, RangeSamples&)>;
+using SampleSource = CopyableFunction<Result<void>(const RangeAggregation&, RangeSamples&)>;
 
 // Evaluates `expression` at each time in `steps`. Returns the series that have at least one point,
 // sorted by their labels. If `steps` has only one time, `sort` and `sort_desc` decide the order

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <optional>
 #include <string>
@@ -23,6 +22,7 @@
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/query.h"
@@ -121,7 +121,8 @@ std::optional<LokiLine> loki_line(const LokiQuery& query, const ReadRecord& reco
   return LokiLine{.time = loki_timestamp(record), .row = std::move(row)};
 }
 
-Result<void> QueryRunner::drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit) {
+Result<void> QueryRunner::drain(Tail& tail,
+                                const CopyableFunction<bool(const Tail::Item&)>& visit) {
   constexpr std::chrono::milliseconds kItemWait{250};
   while (true) {
     TRY_ASSIGN(item, tail.next(kItemWait));
@@ -159,9 +160,9 @@ Result<void> QueryRunner::each_line(const LokiQuery& query, const Selection& sel
   });
 }
 
-Result<void> QueryRunner::aggregate(const LokiQuery& query, const LokiRange& range,
-                                    const CountBy& by,
-                                    const std::function<Result<void>(const Tail::Item&)>& visit) {
+Result<void> QueryRunner::aggregate(
+    const LokiQuery& query, const LokiRange& range, const CountBy& by,
+    const CopyableFunction<Result<void>(const Tail::Item&)>& visit) {
   TRY_ASSIGN(options, loki_tail_options(client_, query, range, missing_shards()));
   if (options.streams.empty()) return {};
   options.missing_shards = missing_shards_;
@@ -179,7 +180,7 @@ Result<void> QueryRunner::aggregate(const LokiQuery& query, const LokiRange& ran
 
 Result<void> QueryRunner::each_count(const LokiQuery& query, const TimestampRange& range,
                                      const CountBy& by,
-                                     const std::function<void(const Counts&)>& visit) {
+                                     const CopyableFunction<void(const Counts&)>& visit) {
   return aggregate(query, event_times_of(range), by, [&](const Tail::Item& item) {
     visit(counts_in(by, item));
     return Result<void>();

@@ -8,7 +8,6 @@
 // The stages of a log query, such as `| json`, run here in any case.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,6 +21,7 @@
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::logql {
@@ -87,7 +87,7 @@ class QueryRunner {
     WallTime now{};
     // Sees every item that a tail returns, including gaps, which are otherwise skipped. An idle
     // tail returns one four times per second. An error ends the query.
-    std::function<Result<void>(const Tail::Item&)> observe;
+    CopyableFunction<Result<void>(const Tail::Item&)> observe;
   };
   // `client` and `memory` must outlive the runner. Its methods fail once `memory` has refused a
   // charge.
@@ -110,28 +110,29 @@ class QueryRunner {
     bool backward = true;
     std::optional<std::uint64_t> limit = std::nullopt;
     // Leaves out the records for which it returns false.
-    std::function<bool(const ReadRecord&)> filter = {};
+    CopyableFunction<bool(const ReadRecord&)> filter = {};
   };
   // Receives a line, and the record that it was made from.
-  using LineVisitor = std::function<bool(LokiLine, const ReadRecord&)>;
+  using LineVisitor = CopyableFunction<bool(LokiLine, const ReadRecord&)>;
   // Passes the matching lines to `visit` in the order of their timestamps, until it returns false.
   [[nodiscard]] Result<void> each_line(const LokiQuery& query, const Selection& selection,
                                        const LineVisitor& visit);
   // Has the nodes aggregate the records that match LokiQuery::query. `visit` receives their Counts,
   // and the records that they have left to the caller.
-  [[nodiscard]] Result<void> aggregate(const LokiQuery& query, const LokiRange& range,
-                                       const CountBy& by,
-                                       const std::function<Result<void>(const Tail::Item&)>& visit);
+  [[nodiscard]] Result<void> aggregate(
+      const LokiQuery& query, const LokiRange& range, const CountBy& by,
+      const CopyableFunction<Result<void>(const Tail::Item&)>& visit);
   // Counts the matching records on the nodes, without running the query's stages.
   [[nodiscard]] Result<void> each_count(const LokiQuery& query, const TimestampRange& range,
                                         const CountBy& by,
-                                        const std::function<void(const Counts&)>& visit);
+                                        const CopyableFunction<void(const Counts&)>& visit);
 
   [[nodiscard]] Client& client() { return client_; }
   [[nodiscard]] net::MemoryMeter& memory() { return memory_; }
 
  private:
-  [[nodiscard]] Result<void> drain(Tail& tail, const std::function<bool(const Tail::Item&)>& visit);
+  [[nodiscard]] Result<void> drain(Tail& tail,
+                                   const CopyableFunction<bool(const Tail::Item&)>& visit);
 
   Client& client_;
   net::MemoryMeter& memory_;

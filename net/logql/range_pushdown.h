@@ -9,7 +9,6 @@
 // A log query travels in TailOptions::filter_stages. The nodes use it only to omit records, and the
 // handler runs the stages again on the others.
 
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,6 +19,7 @@
 #include "net/logql/range_aggregation.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/row_block.h"
 #include "storage/query/exec/sink.h"
@@ -42,7 +42,7 @@ namespace lignum::logql {
 // Returns TailOptions::filter_stages for a log query, which is empty if no stage can reject a line.
 [[nodiscard]] std::string line_request(const LokiQuery& lines);
 // Returns the rows that pass the stages. Fails like the methods of the block.
-using RowFilter = std::function<Result<query::Selection>(query::RowBlock&, query::Selection)>;
+using RowFilter = CopyableFunction<Result<query::Selection>(query::RowBlock&, query::Selection)>;
 // Like range_sinks(), for the result of line_request().
 [[nodiscard]] RowFilter make_line_filter(std::string_view request, net::MemoryMeter& memory);
 

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/logql/parser_stages.h"
 #include "net/logql/template.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/match_cancellation.h"
 
 namespace lignum::logql {
@@ -66,8 +66,8 @@ Result<LokiStage> read_logfmt(LogqlLexer& in) {
   return logfmt_stage(std::move(wanted), rules);
 }
 
-Result<LokiStage> read_patterns(LogqlLexer& in,
-                                const std::function<Result<LokiStage>(std::string_view)>& stage) {
+Result<LokiStage> read_patterns(
+    LogqlLexer& in, const CopyableFunction<Result<LokiStage>(std::string_view)>& stage) {
   const auto text = in.take_string();
   if (!text) return in.refuse("expected a quoted string");
   return with_position(in, stage(*text));

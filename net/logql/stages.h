@@ -14,7 +14,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -26,6 +25,7 @@
 #include "net/logql/labels.h"
 #include "net/logql/lexer.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/capture_pattern.h"
 
 namespace lignum::logql {
@@ -58,7 +58,7 @@ struct LokiStage {
 
   // Applies the stage to a row. Returns false if the line does not belong to the result. Null in an
   // empty stage; see read_stage().
-  std::function<bool(LokiRow&)> run = nullptr;
+  CopyableFunction<bool(LokiRow&)> run = nullptr;
   Kind kind = Kind::kOther;
   // The labels that the stage reads. It may also read those of errors, and those that it sets.
   std::vector<std::string> labels = {};
@@ -81,7 +81,7 @@ struct LokiStage {
   std::shared_ptr<const query::CapturePattern> pattern = nullptr;
   // An optional shortcut for `run` of a filter, given a value for each of `labels`, none of which
   // is a level. Returns nothing if `run` is needed, for example to set an error.
-  std::function<std::optional<bool>(std::span<const std::string_view> values, double& number)>
+  CopyableFunction<std::optional<bool>(std::span<const std::string_view> values, double& number)>
       decide = nullptr;
 
   [[nodiscard]] bool filters() const { return kind == Kind::kFilter || kind == Kind::kUnwrap; }

@@ -13,7 +13,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -32,6 +31,7 @@
 #include "net/wire/memory_meter.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/match_cancellation.h"
 #include "storage/query/unicode.h"
 #include "storage/text/encoding.h"
@@ -932,7 +932,7 @@ bool LogqlTemplate::reads_value() const { return has_alert_value(*root_); }
 
 Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
                            std::span<const re2::StringPiece> groups,
-                           const std::function<Result<void>(std::size_t)>& reserve,
+                           const CopyableFunction<Result<void>(std::size_t)>& reserve,
                            std::string& out) {
   static const re2::RE2 kReference(R"(\$(?:(\w+)|\{(\w+)\}))");
   re2::StringPiece rest(text.data(), text.size());

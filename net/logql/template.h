@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -23,6 +22,7 @@
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::logql {
 
@@ -74,7 +74,7 @@ class LogqlTemplate {
 // kFormattedBytesMax. `reserve` is told each new size of `out`, and may refuse it.
 [[nodiscard]] Result<void> expand_groups(std::string_view text, const re2::RE2& pattern,
                                          std::span<const re2::StringPiece> groups,
-                                         const std::function<Result<void>(std::size_t)>& reserve,
+                                         const CopyableFunction<Result<void>(std::size_t)>& reserve,
                                          std::string& out);
 
 }  // namespace lignum::logql

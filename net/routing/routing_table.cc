@@ -17,6 +17,7 @@
 
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/text/encoding.h"
 
@@ -221,7 +222,7 @@ std::vector<StreamId> RoutingTable::changed_since(const RoutingTable& older) con
 }
 
 void RoutingTable::visit_after(std::string_view after,
-                               const std::function<bool(const StreamRoute&)>& visit) const {
+                               const CopyableFunction<bool(const StreamRoute&)>& visit) const {
   // The remaining streams of one part. The loop below merges the parts.
   struct Rest {
     ByName::const_iterator next;

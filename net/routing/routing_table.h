@@ -14,7 +14,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -26,6 +25,7 @@
 
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"  // IWYU pragma: export
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
 
@@ -136,7 +136,7 @@ class RoutingTable {
   // names, until `visit` returns false. The cost depends on the number of visited streams, not on
   // the size of the table. The empty name is less than all others. Omits deleted streams.
   void visit_after(std::string_view after,
-                   const std::function<bool(const StreamRoute&)>& visit) const;
+                   const CopyableFunction<bool(const StreamRoute&)>& visit) const;
   // These return null if there is no such stream. Valid as long as the table. A deleted stream is
   // found by its ID, because its records still need care, but not by its name.
   [[nodiscard]] const StreamRoute* find(std::string_view name) const;

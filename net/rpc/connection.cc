@@ -27,6 +27,7 @@
 #include "net/rpc/reactor_queue.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -89,7 +90,7 @@ void run_in_slice(asio::io_context& reactor, const std::string& account,
 }
 
 Connection::Connection(tcp::socket socket, ConnectionInfo info, const SessionFactory& make_session,
-                       ConnectionCounters& counters, std::move_only_function<void()> on_closed)
+                       ConnectionCounters& counters, MoveOnlyFunction<void()> on_closed)
     : socket_(std::move(socket)),
       turns_(asio::use_service<TurnService>(reactor_of(socket_)).scheduler),
       closed_(std::make_shared<std::atomic<bool>>(false)),
@@ -262,7 +263,7 @@ void Connection::take_turn() {
   done ? resume_reading() : pump_later();
 }
 
-void Connection::run_for(const std::string& account, std::move_only_function<void()> task) {
+void Connection::run_for(const std::string& account, MoveOnlyFunction<void()> task) {
   run_in_turn(turns_, account, [weak = weak_from_this(), task = std::move(task)]() mutable {
     const auto self = weak.lock();
     if (self && !self->closed()) task();

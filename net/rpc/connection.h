@@ -10,7 +10,6 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/system/error_code.hpp>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/rpc/fair_cpu_scheduler.h"
 #include "net/wire/login_slots.h"
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -39,7 +39,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // over the connections, so it must not remove the connection.
   Connection(boost::asio::ip::tcp::socket socket, ConnectionInfo info,
              const SessionFactory& make_session, ConnectionCounters& counters,
-             std::move_only_function<void()> on_closed);
+             MoveOnlyFunction<void()> on_closed);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -80,7 +80,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   // Advances the session and sends its output. If the session has more to do, calls pump_later().
   void take_turn();
   // See ConnectionInfo::run_for.
-  void run_for(const std::string& account, std::move_only_function<void()> task);
+  void run_for(const std::string& account, MoveOnlyFunction<void()> task);
   // Returns false if the session has more to do.
   [[nodiscard]] bool advance_session();
   // Writes as much as the socket accepts. Closes a finished session, unless it has `more` to do.
@@ -97,7 +97,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   ConnectionInfo info_;
   const SessionFactory& make_session_;
   ConnectionCounters& counters_;
-  std::move_only_function<void()> on_closed_;
+  MoveOnlyFunction<void()> on_closed_;
   std::unique_ptr<Session> session_;
   std::vector<boost::asio::const_buffer> gathered_;
   bool reading_ = false;

@@ -11,10 +11,10 @@
 // Only the two context() methods expose Asio, for the files that open sockets.
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace boost::asio {
@@ -39,7 +39,7 @@ struct ReactorsOptions {
 
 class EventLoopPool {
  public:
-  using Task = std::move_only_function<void()>;
+  using Task = MoveOnlyFunction<void()>;
 
   // Starts the threads. Throws std::system_error if a thread or the files it needs cannot be
   // created; no thread is left running then.

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <utility>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -24,7 +25,7 @@ namespace lignum::net {
 // Used on its reactor only. Reads no clock: connections measure their own turns.
 class FairCpuScheduler {
  public:
-  using Task = std::move_only_function<void()>;
+  using Task = MoveOnlyFunction<void()>;
 
   static constexpr Duration kQuantum = 2 * kMillisecond;
   // The most time that an account is charged for. A longer turn was probably preempted by the
@@ -37,7 +38,7 @@ class FairCpuScheduler {
 
   // `post` runs a task on the reactor, after those that are ready now. It must not run one after
   // the scheduler was destroyed.
-  explicit FairCpuScheduler(std::function<void(Task)> post) : post_(std::move(post)) {}
+  explicit FairCpuScheduler(CopyableFunction<void(Task)> post) : post_(std::move(post)) {}
 
   // False if a connection of the account has to wait().
   [[nodiscard]] bool may_run(std::string_view account) const;
@@ -60,7 +61,7 @@ class FairCpuScheduler {
   void post_round();
   void run_round();
 
-  const std::function<void(Task)> post_;
+  const CopyableFunction<void(Task)> post_;
   std::map<std::string, AccountState, std::less<>> account_states_;
   bool round_posted_ = false;
 };

@@ -22,7 +22,6 @@
 #include <cstdint>
 #include <exception>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -36,6 +35,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 
@@ -95,7 +95,7 @@ class ListenerReactor : public std::enable_shared_from_this<ListenerReactor> {
     ConnectionCounters counters;
     const std::chrono::milliseconds tick;
     const LoginSlots logins;
-    const std::function<bool()> requires_login;
+    const CopyableFunction<bool()> requires_login;
     const bool one_way;
   };
 
@@ -413,7 +413,7 @@ class Listener::Impl : public std::enable_shared_from_this<Listener::Impl> {
 
   const std::shared_ptr<ListenerReactor::Shared> shared_;
   std::vector<std::shared_ptr<ListenerReactor>> reactors_;
-  const std::function<void(const std::string&)> report_;
+  const CopyableFunction<void(const std::string&)> report_;
   // This and the following members are used on the first reactor.
   std::vector<ListeningSocket> sockets_;
   std::uint64_t last_connection_ = 0;

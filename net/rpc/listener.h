@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/wire/login_slots.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace boost::asio {
@@ -68,11 +68,11 @@ struct ListenerOptions {
   std::chrono::milliseconds tick{1'000};
   // Reports to the operator why connections cannot be accepted. Called on the first reactor,
   // immediately and then every Listener::kReportEvery while the condition lasts.
-  std::function<void(const std::string&)> report = [](const std::string&) {};
+  CopyableFunction<void(const std::string&)> report = [](const std::string&) {};
   // The login slots for connections that are provisional or have to log in.
   LoginSlots logins{};
   // True if clients have to log in. Called on any reactor.
-  std::function<bool()> requires_login = [] { return false; };
+  CopyableFunction<bool()> requires_login = [] { return false; };
   // A second address, for clients behind a load balancer or a port mapping. Its connections count
   // toward the same limits. An empty host means none.
   std::string external_host{};

@@ -2,12 +2,12 @@
 
 // A small HTTP server for the probes and metrics of a client program. It has no TLS and no logins.
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::net {
 
@@ -16,7 +16,7 @@ struct ProbeResponse {
   std::string text;
 };
 // Returns the response for a path such as "/metrics". Called on the server's thread.
-using ProbeHandler = std::function<ProbeResponse(std::string_view path)>;
+using ProbeHandler = CopyableFunction<ProbeResponse(std::string_view path)>;
 
 // Listens on `address`, which is IP:PORT, or :PORT for all addresses. A thread serves the requests
 // until the returned handle is destroyed. Fails with kInvalidArgument or kIo.

@@ -8,10 +8,10 @@
 
 #include <boost/asio/execution_context.hpp>
 #include <boost/asio/io_context.hpp>
-#include <functional>
 #include <vector>
 
 #include "net/rpc/stall_watch.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 
@@ -23,7 +23,7 @@ namespace lignum::net {
 // be restarted after a stop.
 class ReactorQueue final : public boost::asio::execution_context::service {
  public:
-  using Task = std::move_only_function<void()>;
+  using Task = MoveOnlyFunction<void()>;
 
   // Sockets and timers are polled after this many rounds, or after the round that exceeds this
   // time. A long job can therefore yield to them by posting its next step.

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "net/wire/rpc_session.h"
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -34,7 +34,7 @@ SessionFactory make_plain_sessions(std::shared_ptr<RpcSession::Shared> shared,
                                    const RpcServerOptions& options) {
   return [shared = std::move(shared), for_nodes = options.for_nodes, for_kafka = options.for_kafka](
              const ConnectionInfo& info,
-             std::move_only_function<void()> to_wake) -> std::unique_ptr<Session> {
+             MoveOnlyFunction<void()> to_wake) -> std::unique_ptr<Session> {
     if (!for_nodes) return std::make_unique<RpcSession>(*shared, info, std::move(to_wake));
     return std::make_unique<ProtocolDetector>(
         [shared, for_nodes, for_kafka, info,
@@ -57,7 +57,7 @@ SessionFactory make_sessions(const RpcServerOptions& options,
   SessionFactory plain = make_plain_sessions(shared, options);
   if (!options.tls) return plain;
   return [tls = options.tls, sessions = options.tls->sessions(std::move(plain))](
-             const ConnectionInfo& info, std::move_only_function<void()> wake) {
+             const ConnectionInfo& info, MoveOnlyFunction<void()> wake) {
     return sessions(info, std::move(wake));
   };
 }

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace boost::asio {
 class io_context;  // NOLINT(readability-identifier-naming): Asio's
@@ -35,15 +35,15 @@ struct RpcServerOptions {
   SessionFactory for_nodes;
   // Creates the sessions of Kafka clients, which share limits and memory with the others. Needs
   // `for_nodes`. Empty: they are refused like any unknown protocol.
-  std::function<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>, const ConnectionInfo&,
-                                         std::move_only_function<void()> wake)>
+  CopyableFunction<std::unique_ptr<Session>(std::shared_ptr<RpcSession::Shared>,
+                                            const ConnectionInfo&, MoveOnlyFunction<void()> wake)>
       for_kafka;
   // Enables TLS connections as well. Null: plaintext only.
   std::shared_ptr<const TlsServer> tls;
   // Receives a message for the operator while connections cannot be accepted.
-  std::function<void(const std::string&)> report = [](const std::string&) {};
+  CopyableFunction<void(const std::string&)> report = [](const std::string&) {};
   // Returns true if clients have to log in. Called on any reactor.
-  std::function<bool()> requires_login = [] { return false; };
+  CopyableFunction<bool()> requires_login = [] { return false; };
   // A second address that serves only Kafka clients. Needs `for_kafka`. An empty host means none.
   std::string external_host{};
   std::uint16_t external_port = 0;

@@ -12,12 +12,12 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 
@@ -31,7 +31,7 @@ struct StallWatchOptions {
   // dump shows its stack. A value below `threshold` has the effect of `threshold`.
   std::optional<Duration> abort_after{};
   // Called on the thread of the watch, with its lock held.
-  std::function<void(const std::string&)> warn;
+  CopyableFunction<void(const std::string&)> warn;
 };
 
 // Owns one thread. Thread-safe.

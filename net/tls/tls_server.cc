@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <string>
@@ -25,6 +24,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -281,7 +281,7 @@ std::unique_ptr<TlsEngine> TlsServer::accept_https(const std::string& reached_at
 
 SessionFactory TlsServer::sessions(SessionFactory inner) const {
   return [this, shared = std::make_shared<const SessionFactory>(std::move(inner))](
-             const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
+             const ConnectionInfo& about, MoveOnlyFunction<void()> to_wake) {
     return std::make_unique<ProtocolDetector>([this, inner = shared, info = about,
                                                wake = std::move(to_wake)](
                                                   Bytes first) mutable -> std::unique_ptr<Session> {

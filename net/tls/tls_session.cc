@@ -4,7 +4,6 @@
 
 #include <array>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -15,6 +14,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -29,7 +29,7 @@ constexpr std::size_t kLinkOutputMax = std::size_t{320} << 10;
 }  // namespace
 
 TlsSession::TlsSession(std::unique_ptr<TlsEngine> engine, MakeSession make,
-                       std::move_only_function<void(const Error&)> on_error)
+                       MoveOnlyFunction<void(const Error&)> on_error)
     : engine_(std::move(engine)), make_(std::move(make)), on_error_(std::move(on_error)) {}
 
 bool TlsSession::wants_read() const {
@@ -150,9 +150,9 @@ std::unique_ptr<TlsEngine> TlsClient::dial(std::size_t output_max) const {
 }
 
 SessionFactory TlsClient::sessions(SessionFactory inner,
-                                   std::function<void(const Error&)> on_error) const {
+                                   CopyableFunction<void(const Error&)> on_error) const {
   return [engine_of = *this, make = std::move(inner), report = std::move(on_error)](
-             const ConnectionInfo& about, std::move_only_function<void()> to_wake) {
+             const ConnectionInfo& about, MoveOnlyFunction<void()> to_wake) {
     // The client sends the first message.
     to_wake();
     return std::make_unique<TlsSession>(

@@ -6,7 +6,6 @@
 #include <openssl/types.h>
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -16,6 +15,7 @@
 #include "net/tls/tls_engine.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -30,11 +30,11 @@ class TlsSession final : public Session {
  public:
   // Creates the inner session. `has_token` is true if the peer has proved in the handshake that it
   // has the cluster token (the shared secret that grants full access).
-  using MakeSession = std::move_only_function<std::unique_ptr<Session>(bool has_token)>;
+  using MakeSession = MoveOnlyFunction<std::unique_ptr<Session>(bool has_token)>;
 
   // `on_error`, which may be empty, is called at most once, when the handshake has failed.
   TlsSession(std::unique_ptr<TlsEngine> engine, MakeSession make,
-             std::move_only_function<void(const Error&)> on_error = {});
+             MoveOnlyFunction<void(const Error&)> on_error = {});
 
   [[nodiscard]] bool wants_read() const override;
   [[nodiscard]] std::span<std::byte> prepare() override { return engine_->prepare(); }
@@ -78,7 +78,7 @@ class TlsSession final : public Session {
 
   const std::unique_ptr<TlsEngine> engine_;
   MakeSession make_;
-  std::move_only_function<void(const Error&)> on_error_;
+  MoveOnlyFunction<void(const Error&)> on_error_;
   std::unique_ptr<Session> inner_;
   std::optional<MonotonicTime> opened_;
   // The time since which output has been pending.
@@ -111,7 +111,7 @@ class TlsClient {
   // is called if the handshake fails, and says why. This object may be destroyed before the
   // sessions.
   [[nodiscard]] SessionFactory sessions(SessionFactory inner,
-                                        std::function<void(const Error&)> on_error) const;
+                                        CopyableFunction<void(const Error&)> on_error) const;
 
  private:
   const std::shared_ptr<SSL_CTX> context_;

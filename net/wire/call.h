@@ -6,13 +6,13 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -32,7 +32,7 @@ struct CallResult {
   Payload payload;
 };
 
-using CallHandler = std::function<void(CallResult)>;
+using CallHandler = CopyableFunction<void(CallResult)>;
 
 // What to do with a call after a temporary failure (Error::may_retry() or a lost connection).
 enum class Retry : std::uint8_t {
@@ -56,7 +56,7 @@ struct Call {
   CallHandler done;
   // Receives the error of each attempt that is retried. Runs on the same thread as `done`; may be
   // null.
-  std::function<void(const Error&)> on_retry{};
+  CopyableFunction<void(const Error&)> on_retry{};
   // Cancellation flag for a search; may be null. Within ClientCore::kCancelPollEvery of being set,
   // a cancel request is sent to the node and the call ends with kCancelled.
   std::shared_ptr<const std::atomic<bool>> cancelled{};

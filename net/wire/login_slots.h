@@ -9,9 +9,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -45,7 +45,7 @@ class LoginSlots {
   // Must make the connection close soon. Called at most once, without a lock, on the thread of the
   // connection that caused the eviction, and possibly after the slot was destroyed. It should
   // therefore only post a task, through a weak pointer.
-  using Evict = std::move_only_function<void()>;
+  using Evict = MoveOnlyFunction<void()>;
 
   // The slot of one connection. Destroy it when the connection authenticates or closes.
   class Slot {

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -24,7 +24,7 @@ class ProtocolDetector final : public Session {
  public:
   // Creates the session for a connection that begins with these bytes, at least one. Returns null
   // if more are needed to decide; with kFirstReadBytes it must decide. Not called again after that.
-  using Decide = std::move_only_function<std::unique_ptr<Session>(Bytes first)>;
+  using Decide = MoveOnlyFunction<std::unique_ptr<Session>(Bytes first)>;
 
   // A hello, the first message of the native protocol, is below 200 bytes, and requests may follow
   // it in the same read.

@@ -19,13 +19,13 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "net/wire/login_slots.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::net {
 
@@ -80,7 +80,7 @@ class Budget {
   // Called once, when a waiting grant has received its units. It runs without the pool's lock, on
   // the thread that freed the units, and possibly after the grant was destroyed. So it should only
   // post a task or notify a condition variable, through a shared or weak pointer.
-  using Wake = std::move_only_function<void()>;
+  using Wake = MoveOnlyFunction<void()>;
 
   explicit Budget(Options options);
 

@@ -3,7 +3,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -20,6 +19,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -79,8 +79,7 @@ bool is_cancellable(const wire::Request& request) {
 
 }  // namespace
 
-RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info,
-                       std::move_only_function<void()> wake)
+RpcSession::RpcSession(Shared& shared, const ConnectionInfo& info, MoveOnlyFunction<void()> wake)
     : shared_(shared),
       context_{.connection = info.connection,
                .peer = info.peer,

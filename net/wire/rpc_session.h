@@ -10,7 +10,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -25,6 +24,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -41,7 +41,7 @@ class Inbox {
  public:
   // `wake` must make the reactor call collect() soon. It is called from any thread, with the
   // inbox's lock held.
-  explicit Inbox(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
+  explicit Inbox(MoveOnlyFunction<void()> wake) : wake_(std::move(wake)) {}
 
   // May be called from any thread.
   void put(Item item) EXCLUDES(mutex_) {
@@ -68,10 +68,10 @@ class Inbox {
     // Destroyed after the lock is released: payloads may be large, and `wake` may own objects that
     // wait for the lock.
     std::vector<Item> dropped;
-    std::move_only_function<void()> wake;
+    MoveOnlyFunction<void()> wake;
     const MutexLock lock(mutex_);
     dropped.swap(items_);
-    wake.swap(wake_);
+    wake = std::exchange(wake_, nullptr);
   }
 
  private:
@@ -79,7 +79,7 @@ class Inbox {
   std::vector<Item> items_ GUARDED_BY(mutex_);
   bool awake_ GUARDED_BY(mutex_) = false;
   // Empty once closed.
-  std::move_only_function<void()> wake_ GUARDED_BY(mutex_);
+  MoveOnlyFunction<void()> wake_ GUARDED_BY(mutex_);
 };
 
 // The reply to the request `id`, on its way to the connection.
@@ -152,7 +152,7 @@ struct RequestContext {
 
 // Sends the reply to one request. Called at most once, from any thread. If it is destroyed without
 // a call, the client receives kInternal, so no client waits forever.
-using Reply = std::move_only_function<void(wire::Response, std::vector<Payload>)>;
+using Reply = MoveOnlyFunction<void(wire::Response, std::vector<Payload>)>;
 
 // The application side of an RpcSession. Shared by all connections, so it must be thread-safe.
 class RequestHandler {
@@ -199,7 +199,7 @@ class RpcSession final : public Session {
 
   // `wake` must make the reactor call advance() soon, and may be called from any thread. The
   // overridden methods are documented in session.h.
-  RpcSession(Shared& shared, const ConnectionInfo& info, std::move_only_function<void()> wake);
+  RpcSession(Shared& shared, const ConnectionInfo& info, MoveOnlyFunction<void()> wake);
   ~RpcSession() override;
 
   [[nodiscard]] bool wants_read() const override { return session_.wants_read(); }
@@ -247,7 +247,7 @@ class RpcSession final : public Session {
   // to stay.
   const bool provisional_;
   // Returns true when advance() has used up its time slice on the reactor. May be null.
-  const std::function<bool()> turn_is_over_;
+  const CopyableFunction<bool()> turn_is_over_;
   const ConnectionInfo::RunFor run_for_;
   // Shared::without_login if this session is counted there; otherwise null.
   std::shared_ptr<std::atomic<std::uint32_t>> without_login_;

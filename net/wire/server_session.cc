@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -22,6 +21,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -57,7 +57,7 @@ void set_failure(wire::Response& response, const Error& error) {
 
 }  // namespace
 
-ServerSession::ServerSession(const Options& options, std::function<void()> wake)
+ServerSession::ServerSession(const Options& options, CopyableFunction<void()> wake)
     : options_(options),
       account_(options.budgets, std::move(wake)),
       reader_(MessageLimits::before_handshake()) {}

@@ -33,7 +33,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -47,6 +46,7 @@
 #include "net/wire/resource_budget.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -93,7 +93,7 @@ class ServerSession {
   // `options` are shared by all sessions and must outlive them. `wake` is called on any thread,
   // possibly after the session was destroyed, when an awaited grant has become available. The owner
   // must then call next_request().
-  ServerSession(const Options& options, std::function<void()> wake);
+  ServerSession(const Options& options, CopyableFunction<void()> wake);
 
   // Sets the client's identity, which is initially anonymous. Ends the connection if the user has
   // too many connections.

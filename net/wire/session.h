@@ -11,12 +11,12 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -112,17 +112,16 @@ struct ConnectionInfo {
   // Becomes true when the connection closes: work for it may be dropped.
   std::shared_ptr<const std::atomic<bool>> closed;
   // For advance() only: true if the time slice is used up and it should yield. May be empty.
-  std::function<bool()> turn_is_over{};
+  CopyableFunction<bool()> turn_is_over{};
   // For advance() only: runs `task` in the time slice of `account` instead of the connection's. If
   // that slice is used up, the task runs later on the reactor, or never if the connection closes.
   // The tasks of one account keep their order. May be empty.
-  using RunFor =
-      std::function<void(const std::string& account, std::move_only_function<void()> task)>;
+  using RunFor = CopyableFunction<void(const std::string& account, MoveOnlyFunction<void()> task)>;
   RunFor run_for{};
 };
 
 // `wake` makes the connection call advance() soon. It may be called from any thread.
-using SessionFactory = std::function<std::unique_ptr<Session>(
-    const ConnectionInfo& info, std::move_only_function<void()> wake)>;
+using SessionFactory = CopyableFunction<std::unique_ptr<Session>(const ConnectionInfo& info,
+                                                                 MoveOnlyFunction<void()> wake)>;
 
 }  // namespace lignum::net

@@ -3,18 +3,18 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <utility>
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
 
-SessionResources::SessionResources(const Budgets& budgets, std::function<void()> wake)
-    : budgets_(budgets), wake_(std::make_shared<std::function<void()>>(std::move(wake))) {}
+SessionResources::SessionResources(const Budgets& budgets, CopyableFunction<void()> wake)
+    : budgets_(budgets), wake_(std::make_shared<CopyableFunction<void()>>(std::move(wake))) {}
 
 Result<void> SessionResources::set_identity(Identity identity) {
   if (identity == identity_) return {};

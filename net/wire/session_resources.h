@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net {
@@ -63,7 +63,7 @@ class SessionResources {
 
   // `budgets` must outlive all calls. `wake` is called on any thread, possibly after this object
   // was destroyed, when reserve() should be called again.
-  SessionResources(const Budgets& budgets, std::function<void()> wake);
+  SessionResources(const Budgets& budgets, CopyableFunction<void()> wake);
 
   // Charges all later requests to `identity`. kOverloaded, and no change, if that user already has
   // its full share of the connections.
@@ -106,7 +106,7 @@ class SessionResources {
 
   const Budgets& budgets_;
   // Shared with the pool, so that a reservation need not allocate a copy.
-  const std::shared_ptr<const std::function<void()>> wake_;
+  const std::shared_ptr<const CopyableFunction<void()>> wake_;
   Identity identity_;
   Grant connection_;
   std::optional<Grant> request_;

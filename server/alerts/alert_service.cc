@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <future>
 #include <iterator>
 #include <map>
@@ -28,6 +27,7 @@
 #include "net/wire/operation.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -112,7 +112,7 @@ class AlertService::Impl {
   };
 
   // Sends one request of a delivery, as SendOptions::send.
-  using Send = std::function<Result<void>(OutboundRequest)>;
+  using Send = CopyableFunction<Result<void>(OutboundRequest)>;
 
   // True if this node leads, and there are rules, or states of deleted ones.
   [[nodiscard]] bool should_evaluate() const;
@@ -136,10 +136,10 @@ class AlertService::Impl {
   void publish(EvaluatorStatus status) EXCLUDES(mutex_);
   [[nodiscard]] EvaluatorStatus published() const EXCLUDES(mutex_);
   [[nodiscard]] Result<void> send_request(OutboundRequest request,
-                                          const std::function<bool()>& canceled) const;
+                                          const CopyableFunction<bool()>& canceled) const;
   // Runs `work` in the queue of the receiver, and waits for it. Adds its duration to `held`.
   [[nodiscard]] Result<void> occupy_receiver(const std::string& receiver,
-                                             const std::function<Result<void>()>& work,
+                                             const CopyableFunction<Result<void>()>& work,
                                              Duration& held);
   [[nodiscard]] Result<void> send_requests(const Delivery& delivery, const CompiledRule& compiled,
                                            const Send& send);
@@ -439,7 +439,7 @@ void AlertService::Impl::start_requests(std::shared_ptr<const Delivery> delivery
 }
 
 Result<void> AlertService::Impl::occupy_receiver(const std::string& receiver,
-                                                 const std::function<Result<void>()>& work,
+                                                 const CopyableFunction<Result<void>()>& work,
                                                  Duration& held) {
   std::packaged_task<Result<void>()> task([&] {
     const MonotonicTime began = now().monotonic;
@@ -474,7 +474,7 @@ Result<CompiledRule> AlertService::Impl::compile(const schema::AlertRule& rule) 
 }
 
 Result<void> AlertService::Impl::send_request(OutboundRequest request,
-                                              const std::function<bool()>& canceled) const {
+                                              const CopyableFunction<bool()>& canceled) const {
   if (canceled()) return fail(Errc::kCancelled, "the request was canceled");
   request.canceled = canceled;
   const Result<OutboundResponse> response = send_outbound(deps_.outbound, request);

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
-#include <functional>
 #include <future>
 #include <memory>
 #include <string>
@@ -22,6 +21,7 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -183,8 +183,8 @@ Result<void> ClusterStore::append(Offset expected, std::vector<Record> records) 
 
 Result<std::vector<schema::AlertEvent>> ClusterStore::history(
     const schema::AlertRule& rule, std::size_t limit,
-    const std::function<bool(const schema::AlertRule&)>& is_visible, ClusterRecords::Owner& reader,
-    net::Grant& memory) {
+    const CopyableFunction<bool(const schema::AlertRule&)>& is_visible,
+    ClusterRecords::Owner& reader, net::Grant& memory) {
   const Check check = [&reader] { return reader.pace([] { return Result<void>(); }); };
   std::size_t bytes = 0;
   std::deque<schema::AlertEvent> events;

@@ -5,7 +5,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -15,6 +14,7 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
@@ -63,7 +63,7 @@ class ClusterStore final : public AlertStore {
   // and their JSON.
   [[nodiscard]] Result<std::vector<schema::AlertEvent>> history(
       const schema::AlertRule& rule, std::size_t limit,
-      const std::function<bool(const schema::AlertRule&)>& is_visible,
+      const CopyableFunction<bool(const schema::AlertRule&)>& is_visible,
       ClusterRecords::Owner& reader, net::Grant& memory);
   // Returns a client that may modify __alerts.
   [[nodiscard]] Result<std::shared_ptr<net::AsioClient>> own_client() EXCLUDES(mutex_);
@@ -71,7 +71,7 @@ class ClusterStore final : public AlertStore {
   void cancel() EXCLUDES(mutex_);
 
  private:
-  using MetaCall = std::move_only_function<void(MetaGroup&, MonotonicTime deadline, Reply<Done>)>;
+  using MetaCall = MoveOnlyFunction<void(MetaGroup&, MonotonicTime deadline, Reply<Done>)>;
 
   // Runs `call` on the reactor of the metadata group, and waits for its reply.
   [[nodiscard]] Result<void> call_meta(MetaCall call);

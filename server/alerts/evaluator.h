@@ -21,6 +21,7 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/alerts/delivery_planner.h"
 #include "server/alerts/rule_plan.h"
@@ -67,7 +68,7 @@ class Evaluator {
     AlertStore& store;
     std::string cluster;
     // Returns an empty grant that is charged to the owner of a rule.
-    std::function<net::Grant(const std::string& owner)> memory_of;
+    CopyableFunction<net::Grant(const std::string& owner)> memory_of;
     StateBudget::Options budget = {};
     // Shared with the thread that notices if the evaluator stalls.
     std::shared_ptr<OutageAlert> outage = std::make_shared<OutageAlert>();

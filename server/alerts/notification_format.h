@@ -3,13 +3,13 @@
 // Turns a notification into the HTTP requests that its receiver expects (docs/alerts.md).
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string_view>
 
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/alerts/alert_templates.h"
 #include "server/alerts/delivery_planner.h"
@@ -57,7 +57,7 @@ struct SendOptions {
   // Is charged for the alerts and the requests.
   net::Grant memory = {};
   // Sends one request, and returns its outcome as DeliveryResult::error.
-  std::function<Result<void>(OutboundRequest)> send;
+  CopyableFunction<Result<void>(OutboundRequest)> send;
 };
 // Builds and sends the requests of a delivery, one at a time. There are several if it is large, or
 // concerns two groups of a webhook, and none if the receiver would see no change. Fails with the

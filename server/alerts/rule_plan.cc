@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <numeric>
@@ -32,6 +31,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/base/stream_validation.h"
 #include "storage/format/checksums.h"
@@ -105,7 +105,7 @@ class PipelineSummary final : public Summary {
  public:
   // The caller limits the memory, because an approximate state could not be encoded.
   explicit PipelineSummary(const query::Pipeline& pipeline,
-                           std::function<Result<void>(std::size_t)> on_memory = nullptr)
+                           CopyableFunction<Result<void>(std::size_t)> on_memory = nullptr)
       : executor_(pipeline, {.bytes_max = std::numeric_limits<std::size_t>::max(),
                              .on_memory = std::move(on_memory)}) {}
 

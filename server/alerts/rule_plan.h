@@ -9,7 +9,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,6 +23,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "server/search/interval_sink.h"
@@ -61,7 +61,7 @@ inline constexpr Duration kDefaultWindow = 5 * kMinute;
 
 // Called regularly during the work for a rule, which ends with its error. It may block, to keep the
 // rule's owner within its CPU quota.
-using Check = std::function<Result<void>()>;
+using Check = CopyableFunction<Result<void>()>;
 
 // When a rule is evaluated. Unlike its plan, this is small enough to keep for every rule.
 struct RuleSchedule {

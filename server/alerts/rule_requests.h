@@ -4,10 +4,10 @@
 // has checked that the caller is logged in, and is an administrator for changes of receivers. This
 // file checks who may see and change a rule.
 
-#include <functional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/alerts/cluster_records.h"
 #include "server/alerts/cluster_store.h"
@@ -24,12 +24,12 @@ struct RequestDeps {
   const ServiceContext& node;
   ClusterStore& store;
   ClusterRecords& records;
-  std::function<EvaluatorStatus()> status;
+  CopyableFunction<EvaluatorStatus()> status;
   const OutboundPolicy& outbound;
   // Sends a notification, and waits for the response.
-  std::function<Result<void>(const Delivery&)> deliver;
+  CopyableFunction<Result<void>(const Delivery&)> deliver;
   // Calls Evaluator::erase(), and waits for its result.
-  std::function<Result<void>(const std::string& text)> erase_from_states;
+  CopyableFunction<Result<void>(const std::string& text)> erase_from_states;
   // Fails once the caller has gone, the time is up, or the node stops.
   Check check;
 };

@@ -17,6 +17,7 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/alerts/rule_plan.h"
 #include "server/alerts/rule_scanner.h"
@@ -60,7 +61,7 @@ std::string joined_names(const Names& names) {
 // An owner can therefore have more rules than fit into its memory at once.
 class ScanJob {
  public:
-  ScanJob(OwnerAccess& owner, const std::function<void(std::vector<ScanResult>)>& post)
+  ScanJob(OwnerAccess& owner, const CopyableFunction<void(std::vector<ScanResult>)>& post)
       : owner_(owner), post_(post) {}
 
   void run(std::vector<Scan> scans) {
@@ -218,7 +219,7 @@ class ScanJob {
   }
 
   OwnerAccess& owner_;
-  const std::function<void(std::vector<ScanResult>)>& post_;
+  const CopyableFunction<void(std::vector<ScanResult>)>& post_;
   std::optional<std::vector<std::string>> readable_;
   // By their streams: the compiled rules that wait for a read.
   std::map<std::vector<std::string>, std::vector<Member>> batch_;
@@ -256,7 +257,7 @@ std::vector<std::vector<Scan>> group_scans(std::vector<Scan> scans) {
 }
 
 void perform_scans(std::vector<Scan> scans, OwnerAccess& owner,
-                   const std::function<void(std::vector<ScanResult>)>& post) {
+                   const CopyableFunction<void(std::vector<ScanResult>)>& post) {
   ScanJob(owner, post).run(std::move(scans));
 }
 

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +19,7 @@
 #include "net/proto/rules.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -146,6 +146,6 @@ class OwnerAccess {
 
 // Performs one list of group_scans(), and passes the results to `post` as they become available.
 void perform_scans(std::vector<Scan> scans, OwnerAccess& owner,
-                   const std::function<void(std::vector<ScanResult>)>& post);
+                   const CopyableFunction<void(std::vector<ScanResult>)>& post);
 
 }  // namespace lignum::server::alerts

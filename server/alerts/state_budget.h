@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <string>
 
 #include "net/proto/alert_log.pb.h"
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/access/rate_limits.h"
 
@@ -30,11 +30,11 @@ class StateBudget {
     // For the states of all owners. kBytesMax applies too.
     std::size_t bytes_max = kBytesMax;
     // Returns an empty grant in the account of an owner.
-    std::function<net::Grant(const std::string& owner)> memory_of = [](const std::string&) {
+    CopyableFunction<net::Grant(const std::string& owner)> memory_of = [](const std::string&) {
       return net::Grant();
     };
     // Returns the --write-rate of an owner, or 0 if it has none.
-    std::function<std::uint64_t(const std::string& owner)> write_rate = [](const std::string&) {
+    CopyableFunction<std::uint64_t(const std::string& owner)> write_rate = [](const std::string&) {
       return std::uint64_t{0};
     };
   };

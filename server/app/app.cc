@@ -35,6 +35,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -118,7 +119,7 @@ class App::Impl {
     settings_.options.data = absolute_path(settings_.options.data);
   }
 
-  Result<void> start(const std::function<bool()>& stopping);
+  Result<void> start(const CopyableFunction<bool()>& stopping);
   void shed_traffic();
   bool stop();
   void watch_directory();
@@ -135,7 +136,7 @@ class App::Impl {
   // Logs `why` and exits immediately.
   [[noreturn]] void end(const Error& why);
   // Loads the token and finds this node's cluster, which may involve waiting for other nodes.
-  Result<Joined> find_own_cluster(const std::function<bool()>& stopping);
+  Result<Joined> find_own_cluster(const CopyableFunction<bool()>& stopping);
   // Derives the TLS keys from the token and installs the certificate. Idempotent.
   Result<void> load_keys();
   // Answers health probes from `delay` on until open_http(), if the HTTP address is known and free.
@@ -262,7 +263,7 @@ class App::Impl {
 
 App::App(Settings settings) : impl_(std::make_unique<Impl>(std::move(settings))) {}
 App::~App() { stop(); }
-Result<void> App::start(const std::function<bool()>& stopping) {
+Result<void> App::start(const CopyableFunction<bool()>& stopping) {
   const auto started = impl_->start(stopping);
   if (started) return {};
   return std::unexpected(explain_permission(started.error(), impl_->data_directory()));
@@ -381,7 +382,7 @@ void App::Impl::release_memory() {
   resources_->release_memory(counters.bytes_received + counters.bytes_sent);
 }
 
-Result<void> App::Impl::start(const std::function<bool()>& stopping) {
+Result<void> App::Impl::start(const CopyableFunction<bool()>& stopping) {
   resources_ = std::make_unique<Resources>(settings_.options, logging_);
   stall_watch_ = std::make_unique<net::StallWatch>(stall_watch_options(logging_));
   TRY(check_new_address(settings_.options));
@@ -401,7 +402,7 @@ Result<void> App::Impl::start(const std::function<bool()>& stopping) {
   return announce();
 }
 
-Result<Joined> App::Impl::find_own_cluster(const std::function<bool()>& stopping) {
+Result<Joined> App::Impl::find_own_cluster(const CopyableFunction<bool()>& stopping) {
   const Options& options = settings_.options;
   token_file_ = std::make_unique<TokenFile>(storage_->root(), options.data);
   const auto prepare = [&]() -> Result<PeerDiscovery> {
@@ -605,8 +606,7 @@ Result<void> App::Impl::connect_cluster(const Joined& joined, const StartNumber&
   net::RpcServerOptions options = rpc_options(settings_.options, *resources_, logging_);
   options.tls = keys_.server();
   options.session.hello = hello_of(host_->identity(), options.session.limits);
-  options.for_nodes = [this](const net::ConnectionInfo& info,
-                             std::move_only_function<void()> wake) {
+  options.for_nodes = [this](const net::ConnectionInfo& info, MoveOnlyFunction<void()> wake) {
     return links_->sessions()(info, std::move(wake));
   };
   if (!settings_.options.backup_url.empty()) {

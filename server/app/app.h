@@ -5,12 +5,12 @@
 
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/settings/options.h"
 
 namespace lignum::server {
@@ -39,7 +39,7 @@ class App {
   // kUnavailable (address), kCorrupt, kIo, kNoSpace and others. The message names the object.
   // While the node waits for its peers, it polls `stopping`, and fails with kCancelled if that
   // returns true.
-  Result<void> start(const std::function<bool()>& stopping = [] { return false; });
+  Result<void> start(const CopyableFunction<bool()>& stopping = [] { return false; });
   // Fails the probes and gives up leadership, then blocks for shutdown.delay while the node serves.
   // Called between a successful start() and stop().
   void shed_traffic();

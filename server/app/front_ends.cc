@@ -11,6 +11,7 @@
 #include "net/wire/client_credentials.h"
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -69,8 +70,7 @@ FrontEnds::FrontEnds(Deps deps)
 
 void FrontEnds::serve_kafka(net::RpcServerOptions& options) {
   options.for_kafka = [this](std::shared_ptr<net::RpcSession::Shared> shared,
-                             const net::ConnectionInfo& info,
-                             std::move_only_function<void()> wake) {
+                             const net::ConnectionInfo& info, MoveOnlyFunction<void()> wake) {
     return std::make_unique<kafka::KafkaSession>(broker_, std::move(shared), info, std::move(wake));
   };
 }

@@ -8,7 +8,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <exception>
-#include <functional>
 #include <new>
 #include <string>
 #include <string_view>
@@ -19,6 +18,7 @@
 #include <fmt/format.h>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/app/app.h"
 #include "server/app/recover_command.h"
 #include "server/app/startup.h"
@@ -106,7 +106,7 @@ int recover(const Command& command) {
 
 int restore(const Command& command) {
   const Options& options = command.settings.options;
-  std::function<void(const std::string&)> progress;
+  CopyableFunction<void(const std::string&)> progress;
   if (::isatty(STDERR_FILENO) == 1) {
     progress = [](const std::string& text) { fmt::print(stderr, "\r\033[K{}", text); };
   }

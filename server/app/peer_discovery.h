@@ -6,12 +6,12 @@
 // The token is the cluster's shared secret; peers authenticate each other with keys derived from
 // it. The functions block, and are called at startup from one thread.
 
-#include <functional>
 #include <optional>
 #include <string>
 
 #include "net/rpc/rpc_server.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/peer/join.h"
 #include "server/process/logging.h"
 #include "server/settings/options.h"
@@ -26,7 +26,7 @@ struct PeerDiscovery {
   // The address, limits and TLS keys with which this node answers its peers meanwhile.
   net::RpcServerOptions server;
   // Returns true if the process has been told to stop.
-  std::function<bool()> stopping;
+  CopyableFunction<bool()> stopping;
   Logging& logging;
 };
 

@@ -11,10 +11,10 @@
 // with --survivors. See raft/quorum_loss_recovery.h and docs/operating/lost-quorum.md.
 // Single-threaded and blocking.
 
-#include <functional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/base/env.h"
 #include "server/settings/command_line.h"
 
@@ -26,10 +26,10 @@ struct RecoverDeps {
   std::string data;
   Now now;
   // Returns the contents of a file of reports, given its path.
-  std::function<Result<std::string>(const std::string&)> read_file;
+  CopyableFunction<Result<std::string>(const std::string&)> read_file;
   // `print` writes to stdout, `warn` to stderr.
-  std::function<void(const std::string&)> print;
-  std::function<void(const std::string&)> warn;
+  CopyableFunction<void(const std::string&)> print;
+  CopyableFunction<void(const std::string&)> warn;
 };
 
 // Runs the command. Fails with kInvalidArgument if the reports allow no recovery or do not match

@@ -12,7 +12,6 @@
 #include <expected>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
@@ -34,6 +33,7 @@
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
@@ -89,8 +89,8 @@ class NodeStorage::Store final : public storage::StateStore {
     return note_outcome(database_->write(batch));
   }
   Result<void> scan(std::string_view prefix,
-                    const std::function<Result<void>(std::string_view key, std::string_view value)>&
-                        visit) override {
+                    const CopyableFunction<Result<void>(std::string_view key,
+                                                        std::string_view value)>& visit) override {
     // The groups read their checkpoints in parallel at startup, before anything is written.
     const MutexLock lock(scan_mutex_);
     TRY(ensure_database());

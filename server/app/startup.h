@@ -7,7 +7,6 @@
 // `identity` file holds the ids of the cluster and the node, and the directory's feature level.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/rpc/stall_watch.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/options.h"
 #include "server/access/access_table.h"
@@ -93,7 +93,7 @@ void open_in_parallel(std::vector<Task> openings, const Resources& resources,
 // with --peers the one found with the arguments that `prepare` returns (peer_discovery.h). The call
 // blocks until the node has joined. `token` then holds that cluster's token, if it has one yet. An
 // existing data directory keeps its cluster, but may have to wait for its peers.
-using PrepareDiscovery = std::function<Result<PeerDiscovery>()>;
+using PrepareDiscovery = CopyableFunction<Result<PeerDiscovery>()>;
 [[nodiscard]] Result<Joined> find_cluster(storage::Directory& root, const Options& options,
                                           TokenFile& token, Logging& logging,
                                           const PrepareDiscovery& prepare);

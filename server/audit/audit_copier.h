@@ -9,12 +9,12 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/group/router.h"
 
@@ -30,7 +30,7 @@ class AuditCopier {
     // True if the operator has not set that. It then applies only to a new stream.
     bool retention_is_default = false;
     // Writes a warning to the node's log.
-    std::function<void(const std::string&)> warn;
+    CopyableFunction<void(const std::string&)> warn;
   };
 
   // `router` must outlive the copier.

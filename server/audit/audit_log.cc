@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -21,6 +20,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -300,7 +300,7 @@ bool AuditLog::must_record_first(const Call& call) {
 }
 
 void AuditLog::record_first(Call call, Respond respond,
-                            std::function<void(Call, Respond)> proceed) {
+                            CopyableFunction<void(Call, Respond)> proceed) {
   if (!trims_audit_log(call.request, *router_.table())) {
     return commit_and_proceed(std::move(call), std::move(respond), std::move(proceed));
   }
@@ -319,7 +319,7 @@ void AuditLog::record_first(Call call, Respond respond,
 }
 
 void AuditLog::commit_and_proceed(Call call, Respond respond,
-                                  std::function<void(Call, Respond)> proceed) {
+                                  CopyableFunction<void(Call, Respond)> proceed) {
   std::shared_ptr<AuditTicket> ticket = call.audit;
   const auto group = group_that_changes(router_, call.request);
   const MonotonicTime deadline = call.deadline;

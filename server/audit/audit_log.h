@@ -17,7 +17,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -27,6 +26,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -91,9 +91,9 @@ class AuditLog {
     // A random number.
     std::uint64_t seed = 0;
     // Escapes control characters, and redacts keys and the token.
-    std::function<std::string(std::string_view)> sanitize;
+    CopyableFunction<std::string(std::string_view)> sanitize;
     // Writes a warning to the node's log.
-    std::function<void(const std::string&)> warn;
+    CopyableFunction<void(const std::string&)> warn;
   };
 
   // `router` must outlive all calls.
@@ -113,7 +113,7 @@ class AuditLog {
   // Commits the event of such an authorized call, and then passes it to `proceed`, or replies with
   // the error of commit_event(). A trim of the audit log that could delete its own event fails with
   // kOffsetOutOfRange.
-  void record_first(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
+  void record_first(Call call, Respond respond, CopyableFunction<void(Call, Respond)> proceed);
 
   // For front ends that make a change without a native request. begin() returns null if the audit
   // log is disabled. `origin` is used only if `caller` is an internal client.
@@ -161,7 +161,8 @@ class AuditLog {
   [[nodiscard]] std::uint64_t quota_rate(const std::string& account) const;
   void charge(RateLimits::Flow flow, const std::string& account, const schema::AuditEvent& event)
       EXCLUDES(mutex_);
-  void commit_and_proceed(Call call, Respond respond, std::function<void(Call, Respond)> proceed);
+  void commit_and_proceed(Call call, Respond respond,
+                          CopyableFunction<void(Call, Respond)> proceed);
   void finish_change(const AuditTicket& ticket, bool withholds_reason, ServiceReply reply,
                      Respond respond);
   // Has the leader commit one event. If that fails, an event that is never refused is queued, and

@@ -2,7 +2,6 @@
 
 // Reads the objects of a tier from the backup location. Used by logd and by the simulator.
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -10,6 +9,7 @@
 
 #include "net/backup/backup_crypto.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/base/tier_store.h"
@@ -29,7 +29,7 @@ class BackupTierStore final : public TierStore {
     net::BackupKeys keys{};
   };
   // Called on the thread of a download. May block.
-  using Connect = std::function<Result<Connection>()>;
+  using Connect = CopyableFunction<Result<Connection>()>;
 
   // `cluster` is the cluster's directory name. `columns` may be null.
   BackupTierStore(Connect connect, std::string cluster,

@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -27,6 +26,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
@@ -683,7 +683,7 @@ class Restore {
   // that is not tiered has such records in every bundle of its group. The other shards are
   // therefore not decoded, and several bundles are read at once.
   Result<void> read_local(GroupId group, const net::BackupRepository::Bundles& bundles,
-                          const std::function<Result<void>(LocalBundle&)>& visit) {
+                          const CopyableFunction<Result<void>(LocalBundle&)>& visit) {
     for (auto next = bundles.begin(); next != bundles.end();) {
       std::vector<LocalBundle> round;
       for (std::uint64_t bytes = 0;

@@ -17,13 +17,13 @@
 // blocking; only the store may use other threads.
 
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
 #include "net/backup/repository.h"
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/group/host/group_files.h"
 #include "storage/io/file.h"
@@ -36,10 +36,10 @@ struct RestoreOptions {
   storage::ClusterId cluster;
   NodeIncarnation incarnation;
   // Writes the token of the new cluster into the directory.
-  std::function<Result<void>()> write_token_file = [] { return Result<void>(); };
+  CopyableFunction<Result<void>()> write_token_file = [] { return Result<void>(); };
   // Called with the bytes of batches written so far. An error ends the
   // restore.
-  std::function<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
+  CopyableFunction<Result<void>(std::uint64_t bytes)> progress = [](std::uint64_t) {
     return Result<void>();
   };
   // Options for the logs that are written.
@@ -49,15 +49,15 @@ struct RestoreOptions {
   bool keep_user_keys = false;
   // Called if the backup has offloaded records, to make the new cluster's backup location refer to
   // them (net::inherit_tier()). If null, they are written to the disk.
-  std::function<Result<void>()> inherit_tier = nullptr;
+  CopyableFunction<Result<void>()> inherit_tier = nullptr;
   // Only the streams for whose names it returns true, and the internal ones, get their
   // records. The others are restored as if they had been trimmed.
-  std::function<bool(const std::string&)> selects = [](const std::string&) { return true; };
+  CopyableFunction<bool(const std::string&)> selects = [](const std::string&) { return true; };
   // Each shard begins after its offloaded records.
   bool skip_offloaded = false;
   // If set, a loss in a backup of format 2 is reported here and does not end the restore. The
   // bundles with records for the disk are then read twice.
-  std::function<void(const std::string&)> on_loss = nullptr;
+  CopyableFunction<void(const std::string&)> on_loss = nullptr;
 };
 
 struct RestorePlan {

@@ -7,10 +7,10 @@
 // blocking.
 
 #include <cstdint>
-#include <functional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/base/env.h"
 #include "server/settings/command_line.h"
 
@@ -28,13 +28,13 @@ struct RestoreDeps {
   std::string backup_url{};
   Now now;
   // Generators for random numbers and for a new token.
-  std::function<std::uint64_t()> make_number;
-  std::function<std::string()> make_token;
+  CopyableFunction<std::uint64_t()> make_number;
+  CopyableFunction<std::string()> make_token;
   // `print` writes to stdout, `warn` to stderr.
-  std::function<void(const std::string&)> print;
-  std::function<void(const std::string&)> warn;
+  CopyableFunction<void(const std::string&)> print;
+  CopyableFunction<void(const std::string&)> warn;
   // Prints a line that the next one overwrites. Set only if stderr is a terminal.
-  std::function<void(const std::string&)> progress = nullptr;
+  CopyableFunction<void(const std::string&)> progress = nullptr;
 };
 
 // Runs the command. kInvalidArgument: the flags or the token are invalid. kNotFound: there is no

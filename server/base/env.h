@@ -13,6 +13,7 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::server {
@@ -25,11 +26,11 @@ struct Now {
 };
 
 // A function that runs once, on a reactor.
-using Task = std::move_only_function<void()>;
+using Task = MoveOnlyFunction<void()>;
 // A function that runs once, on a thread of a pool. It must not touch data that a reactor uses.
-using Work = std::move_only_function<Result<void>()>;
+using Work = MoveOnlyFunction<Result<void>()>;
 // Receives the result of a Work item, once, on the reactor that submitted it.
-using WorkDone = std::move_only_function<void(Result<void>)>;
+using WorkDone = MoveOnlyFunction<void(Result<void>)>;
 
 // Selects the thread pool that runs a Work item.
 enum class Pool : std::uint8_t {
@@ -103,8 +104,8 @@ class Env {
   // Like run_for(), but passes the value that `job` returns to `done`. `done` receives an error
   // only if `job` did not run; a job that can fail makes T a Result.
   template <class T>
-  void run(Pool pool, std::move_only_function<T()> job,
-           std::move_only_function<void(Result<T>)> done, const std::string& account = {}) {
+  void run(Pool pool, MoveOnlyFunction<T()> job, MoveOnlyFunction<void(Result<T>)> done,
+           const std::string& account = {}) {
     auto value = std::make_shared<std::optional<T>>();
     run_for(
         account, pool,
@@ -119,7 +120,7 @@ class Env {
   }
 
   // Sets the callback of the timer. Called once, by the replica, before the first wake_at().
-  virtual void on_wake(std::function<void()> callback) = 0;
+  virtual void on_wake(CopyableFunction<void()> callback) = 0;
   // Calls the timer's callback once, at `monotonic` or soon after. Replaces the earlier request.
   virtual void wake_at(MonotonicTime monotonic) = 0;
 

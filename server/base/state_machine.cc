@@ -3,7 +3,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
@@ -55,7 +55,7 @@ std::vector<storage::StateWrite> ConfiguredState::take_changes() {
 }
 
 void ConfiguredState::for_each(
-    const std::function<void(std::string_view key, std::string_view value)>& visit) const {
+    const CopyableFunction<void(std::string_view key, std::string_view value)>& visit) const {
   visit(kKey, encode(config_));
   machine_.for_each(visit);
 }

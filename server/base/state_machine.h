@@ -3,13 +3,13 @@
 // The interface of a Raft group's replicated state machine, and a wrapper that adds the Raft
 // configuration to its state.
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/config_history.h"
 #include "raft/entry.h"
 #include "storage/node/state_store.h"
@@ -37,7 +37,7 @@ class StateMachine {
   [[nodiscard]] virtual std::vector<storage::StateWrite> take_changes() = 0;
   // Visits every pair in key order.
   virtual void for_each(
-      const std::function<void(std::string_view key, std::string_view value)>& visit) const = 0;
+      const CopyableFunction<void(std::string_view key, std::string_view value)>& visit) const = 0;
   // Adds one pair to an empty state machine, before the first apply(). kCorrupt if the pair cannot
   // be decoded.
   virtual Result<void> restore(std::string_view key, std::string_view value) = 0;
@@ -68,7 +68,7 @@ class ConfiguredState final : public StateMachine {
 
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
-  void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
+  void for_each(const CopyableFunction<void(std::string_view key, std::string_view value)>& visit)
       const override;
   Result<void> restore(std::string_view key, std::string_view value) override;
   void reset() override;

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
@@ -38,7 +38,7 @@ enum class ProposalOutcome : std::uint8_t { kApplied, kLost, kUnknown };
 // Owned by a replica; called on its reactor.
 class Waiters {
  public:
-  using Callback = std::move_only_function<void(ProposalOutcome)>;
+  using Callback = MoveOnlyFunction<void(ProposalOutcome)>;
   static constexpr std::size_t kWaitersMax = std::size_t{1} << 16;
 
   [[nodiscard]] bool full() const { return waiters_.size() >= kWaitersMax; }
@@ -87,7 +87,7 @@ class Waiters {
 // on_requested() or fail_all().
 class ReadWaiters {
  public:
-  using Callback = std::move_only_function<void(Result<void>)>;
+  using Callback = MoveOnlyFunction<void(Result<void>)>;
   static constexpr std::size_t kReadWaitersMax = std::size_t{1} << 16;
   static constexpr std::size_t kRequestsMax = 64;
 
@@ -149,7 +149,7 @@ class EpochWaiters {
     // Becomes true when the client disconnects or cancels the request. Null if that is not known.
     std::shared_ptr<const std::atomic<bool>> closed;
     // Receives success even if nothing has changed, or kOverloaded if there are too many waiters.
-    std::move_only_function<void(Result<void>)> callback;
+    MoveOnlyFunction<void(Result<void>)> callback;
     // The name of the account whose share the waiter occupies. Empty for the node itself.
     std::string account{};
     // The waiter's place, set by add().

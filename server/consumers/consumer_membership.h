@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "net/proto/commands.pb.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -47,7 +48,7 @@ template <class T>
 using CoordinatorResult = std::expected<T, CoordinatorError>;
 // Called exactly once, on the Raft group's reactor. Must not reenter the object that calls it.
 template <class T>
-using CoordinatorCallback = std::move_only_function<void(CoordinatorResult<T>)>;
+using CoordinatorCallback = MoveOnlyFunction<void(CoordinatorResult<T>)>;
 
 // The identity that a consumer claims.
 struct MemberIdentity {

@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -23,6 +22,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -450,7 +450,7 @@ std::optional<MonotonicTime> Coordinator::on_timer(const Now& now) {
 namespace {
 
 std::set<StreamId> streams_to_forget(const StoredConsumers& stored,
-                                     const std::function<bool(StreamId)>& is_purged) {
+                                     const CopyableFunction<bool(StreamId)>& is_purged) {
   std::set<StreamId> deleted;
   std::optional<StreamId> last;
   std::size_t streams = 0;

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -20,6 +19,7 @@
 #include "net/routing/routing_table.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -99,15 +99,15 @@ class Coordinator {
   struct Hooks {
     // Proposes a command to the Raft log. EntryUse says whether the entry takes or frees disk
     // space; a full disk still accepts the latter.
-    std::function<Result<LogId>(Payload, EntryUse)> propose;
+    CopyableFunction<Result<LogId>(Payload, EntryUse)> propose;
     // True if it is certain that the stream was purged.
-    std::function<bool(StreamId)> is_purged;
+    CopyableFunction<bool(StreamId)> is_purged;
     // Returns the highest append time (the leader's timestamp) of the entries that are at least
     // `age_ms` old, or nullopt if it is unknown. Age is measured by monotonic clocks, so a wrong
     // wall clock expires nothing.
-    std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
+    CopyableFunction<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
     // Records in the audit log that the consumer group `name` has expired.
-    std::function<void(const std::string& name, const std::string& detail)> audit_expiry;
+    CopyableFunction<void(const std::string& name, const std::string& detail)> audit_expiry;
   };
 
   // The references must outlive this object.

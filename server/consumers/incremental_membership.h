@@ -18,6 +18,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/consumers/assignors.h"
@@ -33,7 +34,7 @@ struct SubscriptionMatcher {
   // Returns the streams of `table` that the subscription selects and the user may read, in
   // ascending order. Returns nullopt if they are not known, because a pattern has yet to be matched
   // on another thread. The heartbeat then fails with kUnavailable and changes nothing.
-  std::function<std::optional<std::vector<StreamId>>(const schema::StreamSubscription&)> match;
+  CopyableFunction<std::optional<std::vector<StreamId>>(const schema::StreamSubscription&)> match;
   // If true, a member that reports no change of its own succeeds even if match() has no result. It
   // keeps its streams, and its next heartbeat calls match() again.
   bool may_postpone = false;
@@ -90,7 +91,7 @@ class IncrementalMembership {
  public:
   using Phase = ConsumerMembership::Phase;
   // Returns true if bytes() may grow by this amount.
-  using HasCapacity = std::function<bool(std::size_t)>;
+  using HasCapacity = CopyableFunction<bool(std::size_t)>;
 
   // Limit for bytes().
   static constexpr std::size_t kBytesMax = std::size_t{4} << 20;

@@ -3,11 +3,11 @@
 // Loads footers on Pool::kRead for the lookups that a group makes in its log.
 
 #include <cstddef>
-#include <functional>
 #include <string>
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/base/env.h"
 #include "server/group/requests.h"
 #include "server/replica/replica.h"
@@ -24,10 +24,10 @@ namespace lignum::server {
 // its `account`, or it would delay the reads of replication and retention.
 class FooterLoader {
  public:
-  using Loaded = std::move_only_function<void(Result<storage::FooterSet>)>;
+  using Loaded = MoveOnlyFunction<void(Result<storage::FooterSet>)>;
   // A step that fails must have no effect, because it is then repeated.
-  using Step = std::move_only_function<storage::Lookup<void>(std::size_t index,
-                                                             storage::FooterSet& footers)>;
+  using Step =
+      MoveOnlyFunction<storage::Lookup<void>(std::size_t index, storage::FooterSet& footers)>;
 
   FooterLoader(const Replica& replica, Env& env) : replica_(replica), env_(env) {}
 

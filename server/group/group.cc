@@ -1,12 +1,12 @@
 #include "server/group/group.h"
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -20,7 +20,8 @@
 namespace lignum::server {
 
 Group::Group(ReplicaDeps deps, const AppliedPosition& applied,
-             std::unique_ptr<StateMachine> machine, Env& env, std::function<void()> on_corruption)
+             std::unique_ptr<StateMachine> machine, Env& env,
+             CopyableFunction<void()> on_corruption)
     : env_(env),
       corrupt_(std::move(on_corruption)),
       machine_(std::move(machine)),

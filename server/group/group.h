@@ -5,13 +5,13 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -83,7 +83,7 @@ class Group : public ReplicaOwner {
   // `machine` contains all entries up to `applied`. `on_corruption` is called when the replica
   // halts because its log cannot be read.
   Group(ReplicaDeps deps, const AppliedPosition& applied, std::unique_ptr<StateMachine> machine,
-        Env& env, std::function<void()> on_corruption);
+        Env& env, CopyableFunction<void()> on_corruption);
 
   [[nodiscard]] StateMachine& machine() { return *machine_; }
   // Calls the callback that start() was given, unless it was called already.
@@ -99,7 +99,7 @@ class Group : public ReplicaOwner {
   void on_leader(std::optional<ReplicaId> leader) override { leader_.set(leader); }
   void on_halted() override;
 
-  const std::function<void()> corrupt_;
+  const CopyableFunction<void()> corrupt_;
   LeaderHint leader_;
   Task settled_;
   const std::unique_ptr<StateMachine> machine_;

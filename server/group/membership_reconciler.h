@@ -5,7 +5,6 @@
 // immutable copy of that metadata. Each group runs these classes on its reactor.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "net/routing/routing_table.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -74,12 +74,12 @@ class MembershipReconciler {
   struct ClusterMetadata {
     // Returns the desired members according to the local metadata. The lists are empty if the
     // members are unknown.
-    std::function<DesiredMembers()> wanted = [] { return DesiredMembers(); };
+    CopyableFunction<DesiredMembers()> wanted = [] { return DesiredMembers(); };
     // Runs the task on this reactor once `wanted` reflects everything committed before the call.
     // Never runs it if that cannot be confirmed.
-    std::function<void(Task)> when_current = [](const Task& /*task*/) {};
+    CopyableFunction<void(Task)> when_current = [](const Task& /*task*/) {};
     // Called once per kTick for each learner that should become a voter but does not reply.
-    std::function<void(NodeId)> stalled = [](NodeId /*node*/) {};
+    CopyableFunction<void(NodeId)> stalled = [](NodeId /*node*/) {};
   };
 
   MembershipReconciler(Replica& replica, ClusterMetadata metadata)
@@ -131,7 +131,7 @@ class LeaderBalancer {
   static constexpr Duration kSilence = 2 * kSecond;
 
   // `wanted` returns the replicas that the cluster metadata specifies, the preferred leader first.
-  LeaderBalancer(Replica& replica, std::function<std::vector<ReplicaId>()> wanted)
+  LeaderBalancer(Replica& replica, CopyableFunction<std::vector<ReplicaId>()> wanted)
       : replica_(replica), wanted_(std::move(wanted)) {}
 
   // Call this at least once a second.
@@ -144,7 +144,7 @@ class LeaderBalancer {
   [[nodiscard]] ReplicaId preferred() const;
 
   Replica& replica_;
-  const std::function<std::vector<ReplicaId>()> wanted_;
+  const CopyableFunction<std::vector<ReplicaId>()> wanted_;
   MonotonicTime next_check_;
   std::optional<MonotonicTime> ready_since_;
   MonotonicTime ready_at_;

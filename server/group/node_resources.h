@@ -4,10 +4,10 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 
+#include "raft/base/function.h"
 #include "server/group/compaction_queue.h"
 #include "server/group/trim_cause.h"
 
@@ -29,7 +29,8 @@ struct NodeResources {
   // Null if the node has no backup location.
   std::shared_ptr<TierCache> tier_cache;
   // Records a deletion in the audit log, best effort.
-  std::function<void(const AutomaticDeletion&)> audit = [](const AutomaticDeletion& /*event*/) {};
+  CopyableFunction<void(const AutomaticDeletion&)> audit = [](const AutomaticDeletion& /*event*/) {
+  };
   CompactionQueue compactions;
   // Totals since the process started, for the metrics. The groups share them, so that they do not
   // decrease when a replica moves to another node.

@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +20,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -96,7 +96,7 @@ struct Done {};
 // The callback that receives the result of a request. The group calls it exactly once, on the
 // group's reactor, possibly before the method that was given the callback returns.
 template <class T>
-using Reply = std::move_only_function<void(std::expected<T, Refusal>)>;
+using Reply = MoveOnlyFunction<void(std::expected<T, Refusal>)>;
 
 struct AppendRequest {
   ShardKey shard;

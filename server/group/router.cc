@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,6 +16,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -199,7 +199,7 @@ void Router::with_group_for(std::string account, GroupId group, Reply<DataGroup*
 }
 
 std::expected<void, Refusal> Router::on_group(GroupId group,
-                                              std::move_only_function<void(DataGroup&)> use) const {
+                                              MoveOnlyFunction<void(DataGroup&)> use) const {
   TRY_ASSIGN(local_group, find_open(group));
   local_group->env().post([local_group, use = std::move(use)]() mutable {
     if (!local_group->released()) use(*local_group->data());
@@ -207,13 +207,13 @@ std::expected<void, Refusal> Router::on_group(GroupId group,
   return {};
 }
 
-void Router::on_meta(std::move_only_function<void(MetaGroup&)> use) const {
+void Router::on_meta(MoveOnlyFunction<void(MetaGroup&)> use) const {
   if (meta_->group() == nullptr) return;
   meta_->env().post([this, use = std::move(use)]() mutable { use(*meta_->meta()); });
 }
 
 void Router::on_meta(std::shared_ptr<AuditTicket> audit,
-                     std::move_only_function<void(MetaGroup&)> use) const {
+                     MoveOnlyFunction<void(MetaGroup&)> use) const {
   on_meta([audit = std::move(audit), use = std::move(use)](MetaGroup& meta) mutable {
     meta.with_audit(std::move(audit), [&] { use(meta); });
   });

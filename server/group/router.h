@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -83,7 +83,7 @@ class Router {
   // node itself, unless it has both `call.address` and `acts_for`, as a forwarded request does.
   void send_request(net::Call call, Duration limit) const;
   // Set before the groups start. Without a client, send_request() fails with kUnavailable.
-  using InternalClient = std::function<void(net::Call, Duration limit)>;
+  using InternalClient = CopyableFunction<void(net::Call, Duration limit)>;
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
 
   // Calls `use` exactly once: with `group`, on that group's reactor, or else with a Refusal (an
@@ -107,14 +107,13 @@ class Router {
   // Like with_group(), for work that needs no reply. Returns the refusal if it is known at once,
   // and drops `use` on a later one.
   std::expected<void, Refusal> on_group(GroupId group,
-                                        std::move_only_function<void(DataGroup&)> use) const;
+                                        MoveOnlyFunction<void(DataGroup&)> use) const;
   // Runs `use` on the reactor of the metadata group. If that group is not open yet, `use` is
   // dropped; nothing is served before it is open.
-  void on_meta(std::move_only_function<void(MetaGroup&)> use) const;
+  void on_meta(MoveOnlyFunction<void(MetaGroup&)> use) const;
   // Like on_meta(), for a request that changes the metadata. The command that `use` proposes
   // carries the request's audit event (MetaGroup::with_audit()). `audit` may be null.
-  void on_meta(std::shared_ptr<AuditTicket> audit,
-               std::move_only_function<void(MetaGroup&)> use) const;
+  void on_meta(std::shared_ptr<AuditTicket> audit, MoveOnlyFunction<void(MetaGroup&)> use) const;
   // Calls MetaGroup::when_current() through on_meta().
   void when_current(MonotonicTime deadline, ReadWaiters::Callback use) const;
   // Like when_current(), but calls `use` in the time slice of `account`.

@@ -6,7 +6,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -14,6 +13,7 @@
 
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -31,9 +31,9 @@ using TierObjectPtr = std::shared_ptr<const TierObject>;
 // What a TierCache needs to enforce the users' quotas. Both are called on any thread.
 struct TierAccounting {
   // As MetadataCache::users(). Without it, nobody has a quota.
-  std::function<std::shared_ptr<const AccessTable>()> users{};
+  CopyableFunction<std::shared_ptr<const AccessTable>()> users{};
   // Returns the CPU time of the calling thread. Simulations have none.
-  std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
+  CopyableFunction<Duration()> thread_cpu_time = [] { return Duration::zero(); };
 };
 
 // An LRU cache that reserves memory before each download. Readers of one object share a download.
@@ -52,7 +52,7 @@ class TierCache : public std::enable_shared_from_this<TierCache> {
   // A claim on an object that may not have arrived yet. It prevents the object's eviction.
   using Ticket = std::shared_ptr<Slot>;
   // Called on an arbitrary reactor when a download ends.
-  using Wake = std::shared_ptr<const std::function<void()>>;
+  using Wake = std::shared_ptr<const CopyableFunction<void()>>;
 
   struct Stats {
     // Totals since the start.

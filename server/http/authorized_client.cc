@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
@@ -73,7 +72,7 @@ class TailCharge {
 // It also applies the filter, under the request's time and memory limits.
 class UserTail final : public Tail {
  public:
-  using Filter = std::function<bool(const ReadRecord&)>;
+  using Filter = decltype(TailOptions::filter);
 
   UserTail(const Authenticator& authenticator, const Caller& caller, net::MemoryCharge& listing,
            QueryWatchdog& watchdog)

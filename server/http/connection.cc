@@ -15,7 +15,6 @@
 #include <cerrno>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,6 +26,7 @@
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/http/transport.h"
@@ -57,7 +57,7 @@ void limit_unsent(int socket, int bytes) {
 
 }  // namespace
 
-void TaskQueue::post(std::move_only_function<void()> task) {
+void TaskQueue::post(MoveOnlyFunction<void()> task) {
   const MutexLock lock(mutex_);
   if (io_ != nullptr) asio::post(*io_, std::move(task));
 }
@@ -236,7 +236,7 @@ asio::awaitable<void> Connection::take_turn() {
   return asio::async_initiate<const asio::use_awaitable_t<>&, void()>(enqueue, asio::use_awaitable);
 }
 
-asio::awaitable<bool> Connection::wait_until(std::function<bool()> condition,
+asio::awaitable<bool> Connection::wait_until(CopyableFunction<bool()> condition,
                                              Clock::time_point deadline) {
   while (!condition()) {
     if (evicted_ || Clock::now() >= deadline) co_return false;
@@ -246,7 +246,7 @@ asio::awaitable<bool> Connection::wait_until(std::function<bool()> condition,
   co_return true;
 }
 
-std::function<void()> Connection::waker() {
+CopyableFunction<void()> Connection::waker() {
   return [tasks = tasks_, weak = weak_from_this()] {
     tasks->post([weak] {
       if (const std::shared_ptr<Connection> self = weak.lock()) self->timer_.cancel();

@@ -15,7 +15,6 @@
 #include <boost/asio/steady_timer.hpp>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +25,7 @@
 #include "net/wire/login_slots.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "server/http/transport.h"
 
@@ -37,7 +37,7 @@ class TaskQueue {
  public:
   explicit TaskQueue(boost::asio::io_context& io) : io_(&io) {}
 
-  void post(std::move_only_function<void()> task) EXCLUDES(mutex_);
+  void post(MoveOnlyFunction<void()> task) EXCLUDES(mutex_);
   // Must be called before the io_context is destroyed.
   void close() EXCLUDES(mutex_);
 
@@ -93,11 +93,11 @@ class Connection : public std::enable_shared_from_this<Connection> {
   [[nodiscard]] boost::asio::awaitable<bool> yield(Clock::time_point deadline);
   // Returns true as soon as `condition` holds; false at the deadline or after an eviction. The
   // condition is evaluated again whenever a waker() is called.
-  [[nodiscard]] boost::asio::awaitable<bool> wait_until(std::function<bool()> condition,
+  [[nodiscard]] boost::asio::awaitable<bool> wait_until(CopyableFunction<bool()> condition,
                                                         Clock::time_point deadline);
   // Returns a function that makes wait_until() check its condition. It may be called from any
   // thread, also after the connection was destroyed.
-  [[nodiscard]] std::function<void()> waker();
+  [[nodiscard]] CopyableFunction<void()> waker();
 
   // For the Exchange. A worker may use both while the I/O thread waits for it.
   [[nodiscard]] int socket() const { return transport_.socket(); }

@@ -26,6 +26,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "server/access/caller.h"
@@ -209,7 +210,7 @@ struct HandlerContext {
   ConsumerLags& consumers;
   // Sends a request to the local node on behalf of the given Caller, which may be the node itself
   // (Caller::kNode). Blocks briefly.
-  std::function<wire::Response(const Caller&, wire::Request)> call_node;
+  CopyableFunction<wire::Response(const Caller&, wire::Request)> call_node;
   const Authenticator& authenticator;
   const Latencies& latencies;
   // For requests that this node serves itself, and that may take long.
@@ -218,17 +219,17 @@ struct HandlerContext {
   // internal client, not the request's sender.
   AccessLog& log;
   // Returns the number of open HTTP connections.
-  std::function<std::size_t()> connections;
+  CopyableFunction<std::size_t()> connections;
   // Tracks the request's memory. The handler charges everything that it decodes and collects.
   net::MemoryMeter& memory;
   // Call this after `memory` has failed with kOverloaded and the handler has freed what it can.
   // Blocks until the request's memory reservation is large enough for another attempt; fails with
   // kOverloaded on timeout.
-  std::function<Result<void>()> wait_for_memory;
+  CopyableFunction<Result<void>()> wait_for_memory;
   // Counts `bytes`, the size of the request's decoded records, against the user's write quota, and
   // blocks until the quota allows them. Call it once, before the first append. Returns nullopt if
   // the write may proceed, and otherwise the HTTP reply that refuses it.
-  std::function<std::optional<Reply>(std::uint64_t bytes)> admit_write;
+  CopyableFunction<std::optional<Reply>(std::uint64_t bytes)> admit_write;
   Rejections& rejections;
   ParserSlots& parsers;
 

@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/tls/tls_server.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/access/caller.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
@@ -48,7 +48,7 @@ inline constexpr std::string_view kHttp2Advice =
 // concurrently for different connections, and must not block.
 class Application {
  public:
-  using Confirmed = std::move_only_function<void(Result<void>)>;
+  using Confirmed = MoveOnlyFunction<void(Result<void>)>;
 
   virtual ~Application() = default;
 
@@ -69,8 +69,7 @@ class Application {
   // True for a step of a login. Its small body needs no account, and start_login() serves it.
   [[nodiscard]] virtual bool is_login(const Request& /*request*/) const { return false; }
   // Calls `replied` once, on any thread. It must not use `exchange` after it has returned.
-  virtual void start_login(Exchange& /*exchange*/,
-                           std::move_only_function<void(Reply)> /*replied*/) {}
+  virtual void start_login(Exchange& /*exchange*/, MoveOnlyFunction<void(Reply)> /*replied*/) {}
   // True for a request that follows new records, and so runs until its client disconnects.
   [[nodiscard]] virtual bool follows(const Request& request) const = 0;
   // Runs on a worker thread and may block. It must reply.

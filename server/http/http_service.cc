@@ -20,6 +20,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
@@ -166,7 +167,7 @@ class HttpService::Impl final : public Application {
   [[nodiscard]] bool is_login(const Request& request) const override {
     return is_sso_login(request);
   }
-  void start_login(Exchange& exchange, std::move_only_function<void(Reply)> replied) override {
+  void start_login(Exchange& exchange, MoveOnlyFunction<void(Reply)> replied) override {
     serve_sso_login({.node = deps_.node, .sso = deps_.sso, .log = deps_.log}, exchange,
                     std::move(replied));
   }

@@ -4,12 +4,12 @@
 
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/http/authenticator.h"
 #include "server/http/http_server.h"
 #include "server/process/access_log.h"
@@ -47,7 +47,7 @@ class HttpService {
     // The time limit of a query (the setting limits.query_timeout).
     std::chrono::milliseconds query_timeout;
     // Returns CatchUpMonitor::pending().
-    std::function<std::string()> pending_catch_up = [] { return std::string(); };
+    CopyableFunction<std::string()> pending_catch_up = [] { return std::string(); };
   };
 
   explicit HttpService(Deps deps);

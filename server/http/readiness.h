@@ -18,12 +18,12 @@
 
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <utility>
 
 #include "net/proto/client.pb.h"
 #include "net/proto/cluster.pb.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "server/http/exchange.h"
 
@@ -46,9 +46,9 @@ class Readiness {
   struct Deps {
     const NodeFitness& fitness;
     // Returns what the node is still waiting for after its start, or an empty string.
-    std::function<std::string()> pending_catch_up;
+    CopyableFunction<std::string()> pending_catch_up;
     // Returns false while the node refuses users because its metadata is unconfirmed.
-    std::function<bool()> serves_users;
+    CopyableFunction<bool()> serves_users;
   };
   // The parameters of /trafficz.
   struct TrafficOptions {

@@ -20,13 +20,13 @@
 #include <boost/system/error_code.hpp>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/http/exchange.h"
 #include "server/http/request.h"
 #include "server/http/transport.h"
@@ -116,8 +116,8 @@ class TransportStream {
   }
 
  private:
-  using Done = std::move_only_function<void(error_code, std::size_t)>;
-  using Transfer = std::function<Transport::Transfer()>;
+  using Done = MoveOnlyFunction<void(error_code, std::size_t)>;
+  using Transfer = CopyableFunction<Transport::Transfer()>;
 
   // Calls `transfer` until it no longer has to wait for the socket. `done` never runs inside the
   // call that starts the operation.

@@ -7,7 +7,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -15,6 +14,7 @@
 
 #include "net/routing/routing_table.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -71,15 +71,15 @@ class Warnings {
 struct Broker {
   const ServiceContext& node;
   // False while the node starts.
-  std::function<bool()> is_open;
+  CopyableFunction<bool()> is_open;
   // Serves a native protocol request on this node, and logs it as usual.
-  std::function<void(Call, Respond)> serve;
+  CopyableFunction<void(Call, Respond)> serve;
   // Sends a native request to the node that can serve it, through the internal client.
-  std::function<void(net::Call, Duration time_limit)> call_cluster;
+  CopyableFunction<void(net::Call, Duration time_limit)> call_cluster;
   // Writes an event to the node's access log.
-  std::function<void(const Caller&, const AccessLog::Event&)> note;
+  CopyableFunction<void(const Caller&, const AccessLog::Event&)> note;
   // Writes a warning to the node's log.
-  std::function<void(const std::string&)> warn;
+  CopyableFunction<void(const std::string&)> warn;
   // The stream settings used where a client specifies none.
   net::StreamDefaults defaults;
   // The cluster's ID in the form that `logctl stat` shows.

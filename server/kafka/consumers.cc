@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +21,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -59,8 +59,8 @@ constexpr const char* kIncrementalType = "consumer";
 template <class T>
 void change_consumer_group(
     Exchange& exchange, const AuditedChange& change,
-    std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
-    std::move_only_function<void(CodeResult<T>)> then) {
+    MoveOnlyFunction<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
+    MoveOnlyFunction<void(CodeResult<T>)> then) {
   const std::string name(change.name);
   if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
     return then(std::unexpected(allowed.error().code));
@@ -492,7 +492,7 @@ Code denial_code(CoordinatorError denial) {
 }
 
 void with_view(Exchange& exchange, const std::string& name,
-               std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
+               MoveOnlyFunction<void(CodeResult<std::optional<ConsumerGroupView>>)> then) {
   using View = std::optional<ConsumerGroupView>;
   // The request's own grant cannot be used on the coordinator's reactor.
   const auto memory = std::make_shared<net::Grant>(

@@ -5,13 +5,13 @@
 
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <string>
 #include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "server/consumers/consumer_membership.h"
 #include "server/consumers/coordinator.h"
 #include "server/group/data/data_group.h"
@@ -41,9 +41,8 @@ enum class Leadership : std::uint8_t { kAssumed, kConfirmed };
 template <class T>
 void with_coordinator(
     Exchange& exchange, const std::string& name,
-    std::move_only_function<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
-    std::move_only_function<void(CodeResult<T>)> then,
-    Leadership leadership = Leadership::kAssumed) {
+    MoveOnlyFunction<void(Coordinator&, const ConsumerKey&, CoordinatorCallback<T>)> use,
+    MoveOnlyFunction<void(CodeResult<T>)> then, Leadership leadership = Leadership::kAssumed) {
   if (const auto allowed = check_consumer_group(exchange, name); !allowed) {
     return then(std::unexpected(allowed.error().code));
   }
@@ -80,7 +79,7 @@ void with_coordinator(
 
 // `then` receives the current state of the consumer group, or nothing if it does not exist.
 void with_view(Exchange& exchange, const std::string& name,
-               std::move_only_function<void(CodeResult<std::optional<ConsumerGroupView>>)> then);
+               MoveOnlyFunction<void(CodeResult<std::optional<ConsumerGroupView>>)> then);
 
 // Returns Kafka's name for the state of a consumer group.
 [[nodiscard]] std::string state_of(ConsumerMembership::Phase phase);

@@ -7,12 +7,12 @@
 // A Job holds one decoded request and its response. The comments below name the file that defines
 // each handler.
 
-#include <functional>
 #include <string>
 
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/kafka/protocol/consumer_messages.h"
 #include "server/kafka/protocol/record_messages.h"
 #include "server/kafka/protocol/topic_messages.h"
@@ -34,7 +34,7 @@ void serve(Job<FindCoordinator>& job);
 // Creates a stream and logs the change. Calls `then` once its shards accept records; otherwise a
 // producer with acks=0 would lose its first records.
 void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
-                   std::move_only_function<void(Result<wire::CreateStreamReply>)> then);
+                   MoveOnlyFunction<void(Result<wire::CreateStreamReply>)> then);
 
 // produce.cc
 void serve(Job<InitProducerId>& job);

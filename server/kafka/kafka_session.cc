@@ -7,7 +7,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -21,6 +20,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -81,7 +81,7 @@ bool is_useless_broker(const ServiceContext& node) {
 }  // namespace
 
 KafkaSession::KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
-                           const net::ConnectionInfo& info, std::move_only_function<void()> wake)
+                           const net::ConnectionInfo& info, MoveOnlyFunction<void()> wake)
     : link_(new ConnectionState{.broker = broker,
                                 .shared = std::move(shared),
                                 .caller = {.address = info.peer,

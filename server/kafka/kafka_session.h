@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -22,6 +21,7 @@
 #include "net/wire/rpc_session.h"
 #include "net/wire/session.h"
 #include "net/wire/session_resources.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/kafka/broker.h"
@@ -60,7 +60,7 @@ class KafkaSession final : public net::Session {
   // call advance() soon, and may be called from any thread. The overridden methods are documented
   // in net/wire/session.h.
   KafkaSession(Broker& broker, std::shared_ptr<net::RpcSession::Shared> shared,
-               const net::ConnectionInfo& info, std::move_only_function<void()> wake);
+               const net::ConnectionInfo& info, MoveOnlyFunction<void()> wake);
   ~KafkaSession() override;
 
   [[nodiscard]] bool wants_read() const override;
@@ -121,7 +121,7 @@ class KafkaSession final : public net::Session {
   const std::shared_ptr<ConnectionState> link_;
   net::SessionResources account_;
   // Returns true when advance() has used up its time slice on the event loop. May be null.
-  const std::function<bool()> turn_is_over_;
+  const CopyableFunction<bool()> turn_is_over_;
   net::ReadBuffer input_;
   std::deque<Waiting> waiting_;
   // Oldest first.

@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -160,7 +160,7 @@ std::optional<BrokerInfo> leader_info(const Exchange& exchange, GroupId group) {
 // Waits for the leaders to open the shards of a new stream, which happens shortly after its
 // creation.
 void await_shards(Exchange& exchange, const wire::StreamInfo& stream,
-                  std::move_only_function<void()> then) {
+                  MoveOnlyFunction<void()> then) {
   // The last shard of each group: a group opens them in order.
   std::map<std::uint32_t, std::uint32_t> shards;
   for (const wire::ShardPlacement& each : stream.shards()) shards[each.group()] = each.shard();
@@ -380,7 +380,7 @@ void name_coordinator(Job<FindCoordinator>& job) {
 }  // namespace
 
 void create_stream(Exchange& exchange, wire::CreateStreamRequest params,
-                   std::move_only_function<void(Result<wire::CreateStreamReply>)> then) {
+                   MoveOnlyFunction<void(Result<wire::CreateStreamReply>)> then) {
   net::Call call;
   params.set_from_kafka(true);
   *call.request.mutable_create_stream() = std::move(params);

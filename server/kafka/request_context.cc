@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -21,6 +20,7 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -159,7 +159,7 @@ void Exchange::yield(Task rest) {
   }));
 }
 
-void Exchange::for_each_index(std::size_t end, std::move_only_function<void(std::size_t)> visit,
+void Exchange::for_each_index(std::size_t end, MoveOnlyFunction<void(std::size_t)> visit,
                               std::size_t first) {
   const std::size_t next = std::min(end, first + kItemsPerTurn);
   for (std::size_t i = first; i < next; ++i) visit(i);
@@ -255,7 +255,7 @@ void Exchange::disconnect(std::string_view why) {
 }
 
 void Exchange::call_node(wire::Request request, Payload payload,
-                         std::move_only_function<void(const wire::Response&)> then,
+                         MoveOnlyFunction<void(const wire::Response&)> then,
                          std::optional<net::Section> section) {
   if (request.deadline_ms() == 0) {
     request.set_deadline_ms(static_cast<std::uint32_t>(to_millis(kCallTimeout)));
@@ -282,7 +282,7 @@ void Exchange::call_node(wire::Request request, Payload payload,
 }
 
 void Exchange::call_cluster(net::Call call, Duration time_limit,
-                            std::move_only_function<void(Result<wire::Response>)> then) {
+                            MoveOnlyFunction<void(Result<wire::Response>)> then) {
   if (call.request.acts_for().empty()) {
     call.request.set_acts_for(name_to_act_for(*router().metadata().users(), link_->caller));
     call.request.set_account(link_->account);

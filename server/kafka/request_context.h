@@ -14,7 +14,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -30,6 +29,7 @@
 #include "net/wire/resource_budget.h"
 #include "net/wire/rpc_session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -137,7 +137,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   template <class T>
   class Completion {
    public:
-    using Then = std::move_only_function<void(std::optional<T>)>;
+    using Then = MoveOnlyFunction<void(std::optional<T>)>;
     Completion(std::shared_ptr<Exchange> exchange, Then then)
         : exchange_(std::move(exchange)), then_(std::move(then)) {}
     Completion(Completion&&) noexcept = default;
@@ -246,7 +246,7 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   void yield(Task rest);
   // Calls `visit` with each index from `first` up to `end`, and yields after each kItemsPerTurn.
   // For lists whose length the client chooses. The calls count as a pending operation.
-  void for_each_index(std::size_t end, std::move_only_function<void(std::size_t)> visit,
+  void for_each_index(std::size_t end, MoveOnlyFunction<void(std::size_t)> visit,
                       std::size_t first = 0);
   // Sets the callback that stop_waiting_now() calls, at most once.
   void on_stop_waiting(Task end_wait) { end_wait_ = std::move(end_wait); }
@@ -256,13 +256,13 @@ class Exchange : public std::enable_shared_from_this<Exchange> {
   // Serves a native protocol request on this node, with the client's permissions. If `section` is
   // set, an append goes to that section instead of the shard's newest one.
   void call_node(wire::Request request, Payload payload,
-                 std::move_only_function<void(const wire::Response&)> then,
+                 MoveOnlyFunction<void(const wire::Response&)> then,
                  std::optional<net::Section> section = std::nullopt);
   // Sends a native request to the node that can serve it, and retries as `call` specifies. The
   // request has the permissions of the client's user, unless its `acts_for` is set, for example to
   // Caller::kNode for the permissions of the node itself.
   void call_cluster(net::Call call, Duration time_limit,
-                    std::move_only_function<void(Result<wire::Response>)> then);
+                    MoveOnlyFunction<void(Result<wire::Response>)> then);
   // Checks with the metadata group that the local copy of the streams and users is current, and
   // then updates table() and is_current().
   void confirm();

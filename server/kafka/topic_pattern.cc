@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -126,7 +126,7 @@ class TopicPatternJob {
 };
 
 void run_in_search_pool(Exchange& exchange, TopicPatternJob job, net::Grant slot,
-                        std::move_only_function<void(MatchedStreams)> then) {
+                        MoveOnlyFunction<void(MatchedStreams)> then) {
   // If the pool refuses the work, it destroys `done`, which then reports no result.
   auto done = exchange.back<MatchedStreams>(
       [then = std::move(then)](std::optional<MatchedStreams> streams) mutable {
@@ -154,7 +154,7 @@ Checked<void> check_topic_pattern_size(const std::string& pattern) {
 }
 
 void match_topic_pattern(Exchange& exchange, TopicPatternQuery query,
-                         std::move_only_function<void(MatchedStreams)> then) {
+                         MoveOnlyFunction<void(MatchedStreams)> then) {
   TopicPatternJob job(exchange, std::move(query));
   const net::Account account{.name = job.account()};
   const auto slot = std::make_shared<std::optional<net::Grant>>();

@@ -7,10 +7,10 @@
 // slot of the user's account, and charged to the user's --search-cpu (docs/reference/limits.md).
 
 #include <cstddef>
-#include <functional>
 #include <string>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/router.h"
@@ -41,6 +41,6 @@ struct TopicPatternQuery {
 // kCoordinatorLoadInProgress, which clients retry, if the user is above a quota or the node is
 // overloaded or stopping.
 void match_topic_pattern(Exchange& exchange, TopicPatternQuery query,
-                         std::move_only_function<void(Checked<std::vector<StreamId>>)> then);
+                         MoveOnlyFunction<void(Checked<std::vector<StreamId>>)> then);
 
 }  // namespace lignum::server::kafka

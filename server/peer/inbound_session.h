@@ -11,7 +11,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -24,6 +23,7 @@
 #include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -58,23 +58,23 @@ class InboundSession final : public net::Session {
     // The reply to a hello, the same as for clients.
     wire::HelloReply hello;
     // Delivers a received message to its Raft group.
-    std::function<void(net::PeerMessage)> receive;
+    CopyableFunction<void(net::PeerMessage)> receive;
     // Returns the members of the cluster that this node knows.
-    std::function<std::vector<net::NodeRoute>()> members;
+    CopyableFunction<std::vector<net::NodeRoute>()> members;
     // Decides from the connection and the hello whether the sender may act as a node of the
     // cluster.
-    std::function<Result<void>(const net::ConnectionInfo&, const wire::NodeHello&)> admit;
+    CopyableFunction<Result<void>(const net::ConnectionInfo&, const wire::NodeHello&)> admit;
     // Called with a node that has sent a valid hello, even one addressed to another node.
-    std::function<void(const net::NodeRoute&)> greeted;
+    CopyableFunction<void(const net::NodeRoute&)> greeted;
     // Called with a node whose hello was addressed to a previous owner of this address.
-    std::function<void(NodeId)> misdirected;
+    CopyableFunction<void(NodeId)> misdirected;
     // Called with each gossip message, in which a node shares its known addresses and its clock.
-    std::function<void(const net::NodeGossip&)> gossip;
+    CopyableFunction<void(const net::NodeGossip&)> gossip;
     // Called with an admitted node that belongs to another cluster and expects one of its members
     // at this address.
-    std::function<void(NodeId)> wrong_cluster;
+    CopyableFunction<void(NodeId)> wrong_cluster;
     // Logs why a node was refused or its connection ended early.
-    std::function<void(std::string)> report;
+    CopyableFunction<void(std::string)> report;
     // Set once this node's Raft groups have stopped. From then on, drain() ends the connection.
     std::atomic<bool> groups_stopped{false};
   };

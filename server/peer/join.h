@@ -10,12 +10,12 @@
 
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/group/host/data_directory.h"
 #include "storage/format/feature_level.h"
@@ -49,7 +49,7 @@ struct JoinOptions {
   // The incarnation to use if this is the node's first attempt.
   NodeIncarnation fresh;
   // Logs what this node is waiting for: immediately, and then every ten seconds.
-  std::function<void(std::string)> report;
+  CopyableFunction<void(std::string)> report;
   // How long temporary failures are retried.
   std::chrono::seconds patience{60};
   // The highest feature level that this node supports.

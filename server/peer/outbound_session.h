@@ -8,7 +8,6 @@
 #include <array>
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -74,8 +74,8 @@ class OutboundSession final : public net::Session {
 
   // Report whether the other node has accepted the hello. One of the two is called, once.
   struct Callbacks {
-    std::function<void(const wire::HelloReply&)> welcome;
-    std::function<void(const Error&)> refused;
+    CopyableFunction<void(const wire::HelloReply&)> welcome;
+    CopyableFunction<void(const Error&)> refused;
   };
 
   // `queue` must be valid until close().

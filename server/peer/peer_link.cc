@@ -18,7 +18,6 @@
 #include <chrono>
 #include <cstddef>
 #include <exception>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -34,6 +33,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/peer/outbound_session.h"
@@ -220,7 +220,7 @@ asio::awaitable<PeerLink::End> PeerLink::run_connection(std::shared_ptr<PeerLink
   self->refused_ = false;
   self->open_ = true;
   const net::SessionFactory plain = [self, address](const net::ConnectionInfo& /*facts*/,
-                                                    std::move_only_function<void()> wake) {
+                                                    MoveOnlyFunction<void()> wake) {
     self->wake_ = std::move(wake);
     return std::make_unique<OutboundSession>(
         self->deps_.hello(self->to_), self->queue_,

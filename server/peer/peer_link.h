@@ -14,7 +14,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -28,6 +27,7 @@
 #include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/peer/outbound_session.h"
 
@@ -66,19 +66,19 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   struct Deps {
     boost::asio::io_context& reactor;
     // Returns the hello to send to a node.
-    std::function<wire::Request(NodeId)> hello;
-    std::function<std::vector<std::string>(NodeId)> addresses_of;
-    std::function<void(const std::string&)> answered;
-    std::function<net::PeerMessage(NodeId)> gossip;
-    std::function<void(NodeId)> lost;
-    std::function<void(NodeId)> gone;
+    CopyableFunction<wire::Request(NodeId)> hello;
+    CopyableFunction<std::vector<std::string>(NodeId)> addresses_of;
+    CopyableFunction<void(const std::string&)> answered;
+    CopyableFunction<net::PeerMessage(NodeId)> gossip;
+    CopyableFunction<void(NodeId)> lost;
+    CopyableFunction<void(NodeId)> gone;
     // Called if the other nodes refuse the local node permanently, because it runs on a stale copy
     // of its data directory.
-    std::function<void(const Error&)> outdated;
-    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
-    std::function<void(std::string)> report;
+    CopyableFunction<void(const Error&)> outdated;
+    CopyableFunction<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
+    CopyableFunction<void(std::string)> report;
     net::ConnectionCounters& counters;
-    std::function<void(NodeId)> timed_out = [](NodeId /*node*/) {};
+    CopyableFunction<void(NodeId)> timed_out = [](NodeId /*node*/) {};
   };
 
   PeerLink(const Deps& deps, NodeId to);
@@ -123,7 +123,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   PeerQueue queue_;
   // State of the current connection.
   std::shared_ptr<net::Connection> connection_;
-  std::move_only_function<void()> wake_;
+  MoveOnlyFunction<void()> wake_;
   bool open_ = false;
   // The last attempt to dial was reset.
   bool reset_ = false;
@@ -160,29 +160,29 @@ class Peers {
  public:
   struct Options {
     // Returns the hello to send to a node (inbound_session.h).
-    std::function<wire::Request(NodeId)> hello;
+    CopyableFunction<wire::Request(NodeId)> hello;
     // Returns the candidate addresses of a node as host:port, best first (address_book.h).
-    std::function<std::vector<std::string>(NodeId)> addresses_of;
+    CopyableFunction<std::vector<std::string>(NodeId)> addresses_of;
     // Called when a member of the cluster has replied at this host:port.
-    std::function<void(const std::string&)> answered;
+    CopyableFunction<void(const std::string&)> answered;
     // Returns the gossip message that greets a node.
-    std::function<net::PeerMessage(NodeId)> gossip;
+    CopyableFunction<net::PeerMessage(NodeId)> gossip;
     // Called when messages to the given node were lost.
-    std::function<void(NodeId)> lost;
+    CopyableFunction<void(NodeId)> lost;
     // Called when the process of the given node has ended: its machine refuses connections.
-    std::function<void(NodeId)> gone;
+    CopyableFunction<void(NodeId)> gone;
     // Called when another node reports that the local node runs on a stale copy of its data
     // directory.
-    std::function<void(const Error&)> outdated;
+    CopyableFunction<void(const Error&)> outdated;
     // Returns the TLS settings for a connection, or a null pointer for plaintext. If it returns an
     // error, the error is reported and the dialed node counts as unreachable. If this function is
     // not set, all connections use plaintext.
-    std::function<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
+    CopyableFunction<Result<std::shared_ptr<const net::TlsClient>>(const DialedNode&)> protection;
     // Logs why a node cannot be reached, once per reason, and then that it is reachable again.
     // Called on the first reactor, which greets every node.
-    std::function<void(std::string)> report;
+    CopyableFunction<void(std::string)> report;
     // Called when a connection has ended because the node acknowledged nothing for kSilenceMax.
-    std::function<void(NodeId)> timed_out = [](NodeId /*node*/) {};
+    CopyableFunction<void(NodeId)> timed_out = [](NodeId /*node*/) {};
   };
 
   Peers(const Options& options, const std::vector<boost::asio::io_context*>& reactors);

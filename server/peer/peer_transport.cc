@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -52,7 +52,7 @@ bool is_former_member(NodeId node, GroupHost& host) {
 
 // Such a node is not refused, because a group may still need its vote. See RemovalMonitor.
 void report_if_removed(const net::NodeRoute& node, GroupHost& host,
-                       const std::function<void(std::string)>& report) {
+                       const CopyableFunction<void(std::string)>& report) {
   if (!is_former_member(node.replica.node, host)) return;
   report(fmt::format("node {} at {} was removed from the cluster, but is running",
                      node.replica.node.value(), node.address));
@@ -206,8 +206,7 @@ Result<void> PeerTransport::admit(const net::ConnectionInfo& info) const {
 }
 
 net::SessionFactory PeerTransport::sessions() const {
-  return [inbound = inbound_](const net::ConnectionInfo& info,
-                              std::move_only_function<void()> /*wake*/) {
+  return [inbound = inbound_](const net::ConnectionInfo& info, MoveOnlyFunction<void()> /*wake*/) {
     return std::make_unique<InboundSession>(*inbound, info);
   };
 }

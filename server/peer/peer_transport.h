@@ -9,7 +9,6 @@
 #include <boost/asio/io_context.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,6 +23,7 @@
 #include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -67,17 +67,17 @@ class PeerTransport {
     // Determines when unencrypted peers are trusted.
     AccessPolicy access;
     // Returns the current TLS settings for connections to other nodes. Never returns null.
-    std::function<std::shared_ptr<const net::TlsClient>()> tls;
+    CopyableFunction<std::shared_ptr<const net::TlsClient>()> tls;
     // The reply that this node sends to another node's hello.
     wire::HelloReply hello;
     // Writes a line to the node's diagnostic log.
-    std::function<void(std::string)> report;
+    CopyableFunction<void(std::string)> report;
     // Reads the machine's wall clock and monotonic clock.
-    std::function<Now()> clock;
+    CopyableFunction<Now()> clock;
     // Called periodically with the result of comparing that wall clock with the gossiped readings.
-    std::function<void(const ClockCheck&)> correct_clock;
+    CopyableFunction<void(const ClockCheck&)> correct_clock;
     // Called if this node runs on a stale copy of its data directory and must exit.
-    std::function<void(const Error&)> outdated;
+    CopyableFunction<void(const Error&)> outdated;
   };
 
   explicit PeerTransport(const Deps& deps);
@@ -142,8 +142,8 @@ class PeerTransport {
   void review_token() EXCLUDES(mutex_);
 
   const AccessPolicy access_;
-  const std::function<std::shared_ptr<const net::TlsClient>()> tls_;
-  const std::function<void(std::string)> report_;
+  const CopyableFunction<std::shared_ptr<const net::TlsClient>()> tls_;
+  const CopyableFunction<void(std::string)> report_;
   Mutex file_mutex_;
   AddressFile address_file_ GUARDED_BY(file_mutex_);
   // The last error that was reported.
@@ -151,8 +151,8 @@ class PeerTransport {
   // The other members, as far as they were known at the start.
   std::vector<NodeId> initial_peers_;
   AddressTable address_table_;
-  const std::function<Now()> clock_;
-  const std::function<void(const ClockCheck&)> correct_clock_;
+  const CopyableFunction<Now()> clock_;
+  const CopyableFunction<void(const ClockCheck&)> correct_clock_;
   ClockOffsetMonitor clocks_;
   int ticks_ = 0;
   // True if anything was received since the last tick.

@@ -17,6 +17,7 @@
 #include "net/client/admin/admin_types.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
@@ -65,8 +66,8 @@ class AccessLog {
     // True for a verified JWT or the user of a proxy, which have no key.
     bool external = false;
   };
-  using FindKeyOwner = std::function<KeyOwner(const net::Login&)>;
-  using Observer = std::function<void(const Caller&, const Event&)>;
+  using FindKeyOwner = CopyableFunction<KeyOwner(const net::Login&)>;
+  using Observer = CopyableFunction<void(const Caller&, const Event&)>;
   // `logging` must outlive it. `observer`, unless null, gets every event, regardless of the limits.
   AccessLog(Logging& logging, FindKeyOwner find_key_owner, Observer observer = nullptr)
       : logging_(logging),

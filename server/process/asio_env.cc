@@ -6,7 +6,6 @@
 #include <boost/system/error_code.hpp>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <new>
 #include <optional>
@@ -19,6 +18,7 @@
 #include "net/wire/request_account.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/logging.h"
@@ -41,7 +41,7 @@ Result<void> run_work(Pool pool, Work& work) {
 }
 
 // The state of one call of run_for(). The closures hold only a pointer to it, so that they fit into
-// a std::move_only_function without allocations of their own.
+// a MoveOnlyFunction without allocations of their own.
 struct PoolJob {
   Pool pool;
   Work work;
@@ -53,7 +53,7 @@ struct PoolJob {
 }  // namespace
 
 AsioEnv::AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
-                 Logging& logging, std::function<void(net::PeerMessage&)> send)
+                 Logging& logging, CopyableFunction<void(net::PeerMessage&)> send)
     : reactor_(reactor),
       tasks_(net::ReactorQueue::of(reactor)),
       pools_(pools),
@@ -120,7 +120,7 @@ void AsioEnv::run_for(const std::string& account, Pool pool, Work work, WorkDone
   tasks_.post([job] { job->done(fail(Errc::kOverloaded, "the disk work queue is full")); });
 }
 
-void AsioEnv::on_wake(std::function<void()> callback) { on_wake_ = std::move(callback); }
+void AsioEnv::on_wake(CopyableFunction<void()> callback) { on_wake_ = std::move(callback); }
 
 void AsioEnv::wake_at(MonotonicTime monotonic) {
   if (waking_) {

@@ -8,13 +8,13 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "net/peer/peer_message.h"
 #include "net/rpc/reactor_queue.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/process/latencies.h"
@@ -54,7 +54,7 @@ class AsioEnv final : public Env {
  public:
   // `clock` must outlive this object. `send` passes messages to other nodes; see Env::send.
   AsioEnv(boost::asio::io_context& reactor, const Pools& pools, const NodeClock& clock,
-          Logging& logging, std::function<void(net::PeerMessage&)> send);
+          Logging& logging, CopyableFunction<void(net::PeerMessage&)> send);
   ~AsioEnv() override;
   AsioEnv(const AsioEnv&) = delete;
   AsioEnv& operator=(const AsioEnv&) = delete;
@@ -63,7 +63,7 @@ class AsioEnv final : public Env {
   void post(Task task) override;
   void run(Pool pool, Work work, WorkDone done) override;
   void run_for(const std::string& account, Pool pool, Work work, WorkDone done) override;
-  void on_wake(std::function<void()> callback) override;
+  void on_wake(CopyableFunction<void()> callback) override;
   void wake_at(MonotonicTime monotonic) override;
   void send(net::PeerMessage message) override;
   void disk_failed(std::string text) override;
@@ -81,9 +81,9 @@ class AsioEnv final : public Env {
   const NodeClock& clock_;
   SerialQueue flushes_;
   Logging& logging_;
-  std::function<void(net::PeerMessage&)> send_;
+  CopyableFunction<void(net::PeerMessage&)> send_;
   boost::asio::steady_timer timer_;
-  std::function<void()> on_wake_;
+  CopyableFunction<void()> on_wake_;
   // Changes when the timer is set again, so that a handler that was already queued does nothing.
   std::shared_ptr<std::uint64_t> generation_;
   // While on_wake_ runs, wake_at() only stores its argument in next_wake_.

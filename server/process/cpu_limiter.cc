@@ -7,11 +7,11 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <utility>
 
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/yield_point.h"
@@ -143,7 +143,8 @@ class CpuLimiter::LimitedThread final : public YieldHandler {
   bool is_charging_ = false;
 };
 
-CpuLimiter::CpuLimiter(std::size_t cores, std::function<Appends()> appends, CpuLimiterStats& stats)
+CpuLimiter::CpuLimiter(std::size_t cores, CopyableFunction<Appends()> appends,
+                       CpuLimiterStats& stats)
     : cores_(cores),
       appends_(std::move(appends)),
       stats_(stats),

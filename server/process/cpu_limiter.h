@@ -11,9 +11,9 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/yield_point.h"
@@ -94,7 +94,7 @@ class CpuLimiter {
 
   // `appends` is called on a thread that this starts. Throws std::system_error if that thread
   // cannot be created.
-  CpuLimiter(std::size_t cores, std::function<Appends()> appends, CpuLimiterStats& stats);
+  CpuLimiter(std::size_t cores, CopyableFunction<Appends()> appends, CpuLimiterStats& stats);
   ~CpuLimiter();
   CpuLimiter(const CpuLimiter&) = delete;
   CpuLimiter& operator=(const CpuLimiter&) = delete;
@@ -111,7 +111,7 @@ class CpuLimiter {
   [[nodiscard]] Duration probe_until(MonotonicTime end, Duration interval) REQUIRES(mutex_);
 
   const std::size_t cores_;
-  const std::function<Appends()> appends_;
+  const CopyableFunction<Appends()> appends_;
   CpuLimiterStats& stats_;
   const std::shared_ptr<Shared> shared_;
 

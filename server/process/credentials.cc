@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <random>
@@ -28,6 +27,7 @@
 #include "net/tls/tls_session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -252,7 +252,7 @@ std::string validity_warning(const net::ChainValidity& validity, TimeMs now) {
 }  // namespace
 
 CertificateManager::CertificateManager(const Options& options, net::TlsServer& server,
-                                       std::function<void(const std::string&)> report)
+                                       CopyableFunction<void(const std::string&)> report)
     : names_(names_of_node(options)),
       advertised_(advertised_hosts(options)),
       server_(server),

@@ -9,7 +9,6 @@
 // hexadecimal digits, optionally followed by white space.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +20,7 @@
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -129,7 +129,7 @@ class CertificateManager {
  public:
   // `server` must outlive this object. `report` receives warnings for the operator.
   CertificateManager(const Options& options, net::TlsServer& server,
-                     std::function<void(const std::string&)> report);
+                     CopyableFunction<void(const std::string&)> report);
 
   // Installs the first certificate in `server`. Fails with kInvalidArgument if the operator's
   // certificate files cannot be used. `keys` may be null; without such files the node then serves
@@ -189,7 +189,7 @@ class CertificateManager {
   // The hosts to which the cluster directs the Kafka clients of this node.
   const std::vector<std::string> advertised_;
   net::TlsServer& server_;
-  const std::function<void(const std::string&)> report_;
+  const CopyableFunction<void(const std::string&)> report_;
   TimeMs signed_at_ = 0;
   // True if the cluster-signed certificate serves the hosts that tls.cert_file lacks.
   bool needs_fallback_ = false;

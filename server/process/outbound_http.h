@@ -7,13 +7,13 @@
 
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/text/address_range.h"
 
 namespace lignum::server {
@@ -41,7 +41,7 @@ struct OutboundRequest {
   // The size limit of the response body. With 0, the body is discarded.
   std::size_t response_bytes_max = 0;
   // Polled at least once a second. The request is abandoned if it returns true.
-  std::function<bool()> canceled{};
+  CopyableFunction<bool()> canceled{};
 };
 
 struct OutboundResponse {

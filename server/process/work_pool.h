@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -15,13 +14,14 @@
 #include <string>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/yield_point.h"
 
 namespace lignum::server {
 
 // Installs a YieldHandler on the calling thread.
-using YieldHandlerFactory = std::function<std::unique_ptr<YieldHandler>()>;
+using YieldHandlerFactory = CopyableFunction<std::unique_ptr<YieldHandler>()>;
 
 struct WorkPoolOptions {
   std::size_t threads = 1;
@@ -43,7 +43,7 @@ struct WorkPoolOptions {
   // If set, returns how many items may run at once, at least 1. The threads call it without a lock
   // before they take an item, so it may do I/O. If the number rises, the pool uses one more thread
   // with each submitted item.
-  std::function<std::size_t()> running_max{};
+  CopyableFunction<std::size_t()> running_max{};
   // How many items of one account may run at once, and how many may be queued.
   std::size_t account_running_max = SIZE_MAX;
   std::size_t account_queue_max = SIZE_MAX;
@@ -76,7 +76,7 @@ inline constexpr int kRequestThreadNice = 5;
 class WorkPool {
  public:
   // An exception that leaves an item terminates the process.
-  using Item = std::move_only_function<void()>;
+  using Item = MoveOnlyFunction<void()>;
 
   static constexpr std::chrono::milliseconds kRecentFor{250};
 

@@ -7,11 +7,11 @@
 
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "raft/output.h"
@@ -75,7 +75,7 @@ class CatchUpReader {
  public:
   // Receives the result of each fetch(), once, possibly during fetch(): entries, kTrimmed if the
   // log no longer has the first one, or the error of a corrupt log.
-  using Supply = std::function<void(const raft::Fetch&, Result<std::vector<Entry>>)>;
+  using Supply = CopyableFunction<void(const raft::Fetch&, Result<std::vector<Entry>>)>;
 
   // References must outlive this object.
   CatchUpReader(Env& env, const storage::RaftLog& log, const RecentEntries& recent, Supply supply);

@@ -10,11 +10,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -67,11 +67,11 @@ class Housekeeper {
     std::unique_ptr<Checkpoints> checkpoints;
     // Returns the index above which entries must not be cleaned, because a follower that is
     // receiving a snapshot needs them next. Returns nullopt if there is no such follower.
-    std::function<std::optional<Index>()> pinned;
+    CopyableFunction<std::optional<Index>()> pinned;
     // Called on the reactor after each checkpoint or cleaning.
-    std::function<void()> ended;
+    CopyableFunction<void()> ended;
     // Returns the feature level that this node may write.
-    std::function<FeatureLevel()> feature_level;
+    CopyableFunction<FeatureLevel()> feature_level;
   };
   explicit Housekeeper(Deps deps);
 
@@ -137,9 +137,9 @@ class Housekeeper {
   StateMachine& machine_;
   const AppliedPosition& applied_;
   std::unique_ptr<Checkpoints> checkpoints_;
-  std::function<std::optional<Index>()> pinned_;
-  std::function<void()> ended_;
-  std::function<FeatureLevel()> feature_level_;
+  CopyableFunction<std::optional<Index>()> pinned_;
+  CopyableFunction<void()> ended_;
+  CopyableFunction<FeatureLevel()> feature_level_;
   // Bytes of log applied since the start of the last checkpoint; since the last durable checkpoint;
   // and the part of the latter that the running checkpoint contains.
   std::size_t bytes_since_checkpoint_ = 0;

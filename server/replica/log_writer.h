@@ -11,7 +11,6 @@
 #include <atomic>
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -97,7 +97,7 @@ class LogWriter {
     storage::LogSpace& space;
     Env& env;
     // Makes a hard state durable. Called from a flush thread, one call at a time.
-    std::function<Result<void>(const raft::HardState&)> save_hard_state;
+    CopyableFunction<Result<void>(const raft::HardState&)> save_hard_state;
   };
 
   // References must outlive this object.
@@ -167,7 +167,7 @@ class LogWriter {
   storage::RaftLog& log_;
   storage::LogSpace& space_;
   Env& env_;
-  std::function<Result<void>(const raft::HardState&)> save_hard_state_;
+  CopyableFunction<Result<void>(const raft::HardState&)> save_hard_state_;
   Events& events_;
   // Operations that wait until no flush is running. Bounded by the number of operations that the
   // core allows to wait for a flush.

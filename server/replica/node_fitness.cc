@@ -6,13 +6,13 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "net/peer/fitness_report.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -107,7 +107,7 @@ void NodeFitness::request_renewal() {
   if (on_request_) on_request_();
 }
 
-void NodeFitness::on_request(std::function<void()> callback) {
+void NodeFitness::on_request(CopyableFunction<void()> callback) {
   const MutexLock lock(mutex_);
   on_request_ = std::move(callback);
 }

@@ -7,7 +7,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "net/peer/fitness_report.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 
@@ -99,7 +99,7 @@ class NodeFitness {
   // Asks for a new verdict before the next tick, because a fact has changed.
   void request_renewal() EXCLUDES(mutex_);
   // Sets the function that request_renewal() calls, under the lock.
-  void on_request(std::function<void()> callback) EXCLUDES(mutex_);
+  void on_request(CopyableFunction<void()> callback) EXCLUDES(mutex_);
 
   // Replaces the verdict, unless one is injected.
   void publish(FitnessView view) EXCLUDES(mutex_);
@@ -115,7 +115,7 @@ class NodeFitness {
   std::atomic<bool> any_dead_ = false;
   mutable Mutex mutex_;
   std::shared_ptr<const FitnessView> view_ GUARDED_BY(mutex_) = std::make_shared<FitnessView>();
-  std::function<void()> on_request_ GUARDED_BY(mutex_);
+  CopyableFunction<void()> on_request_ GUARDED_BY(mutex_);
   bool injected_ GUARDED_BY(mutex_) = false;
 };
 

@@ -11,7 +11,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -23,6 +22,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -98,7 +98,7 @@ struct ReplicaDeps {
   raft::InitialState boot;
   std::unique_ptr<storage::Log> log;
   // Makes a hard state durable. Called from a flush thread.
-  std::function<Result<void>(const raft::HardState&)> save_hard_state;
+  CopyableFunction<Result<void>(const raft::HardState&)> save_hard_state;
   // Writes the group's checkpoints and snapshot files.
   std::unique_ptr<Checkpoints> checkpoints;
   raft::Options raft;
@@ -123,7 +123,7 @@ struct ReplicaDeps {
   // How fast the log is reread in the background to find corruption.
   ScrubRate scrub;
   // Returns the feature level that this node may write.
-  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
+  CopyableFunction<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
 };
 
 // The state of a replica, as shown to operators.

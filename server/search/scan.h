@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -20,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -59,20 +59,20 @@ struct ScanOptions {
   // Receives the matches. If it is null, the search returns their batches.
   query::Sink* sink = nullptr;
   // Without a sink: narrows the matches of a block further. Its errors are ignored.
-  std::function<Result<query::Selection>(query::RowBlock&, query::Selection)> row_filter = {};
+  CopyableFunction<Result<query::Selection>(query::RowBlock&, query::Selection)> row_filter = {};
   // The levels and append times of the records. The offsets are those of each shard.
   columns::SearchScope scope = {};
   // The names must outlive the scan.
-  std::function<std::string_view(StreamId)> stream_name = [](StreamId) { return ""; };
+  CopyableFunction<std::string_view(StreamId)> stream_name = [](StreamId) { return ""; };
   // The limit for Sink::bytes(). The default leaves space in a message for the largest batch.
   std::size_t state_bytes_max = std::size_t{6} << 20;
   // Receives the total that the scan and its sink need, and may refuse it.
   MemoryCheck memory = {};
   // Polled during the work. Its error ends the scan.
-  std::function<Result<void>()> check = [] { return Result<void>(); };
+  CopyableFunction<Result<void>()> check = [] { return Result<void>(); };
   // The scan ends with the first block or batch after its time slice, so that other jobs can run
   // and the client sees progress. The simulator's clock does not advance during a job.
-  std::function<MonotonicTime()> now = [] { return MonotonicTime(); };
+  CopyableFunction<MonotonicTime()> now = [] { return MonotonicTime(); };
   Duration slice = 200 * kMillisecond;
 };
 

@@ -6,7 +6,6 @@
 // node checks requests against its own copy, which it reaches through the Router, and regularly has
 // that group confirm that the copy is current. A key is a user's secret credential.
 
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +15,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/session_resources.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -86,8 +86,8 @@ void note_key_use(const Router& router, const AccessTable& users, const net::Log
 [[nodiscard]] bool trusts_users(const Router& router, const AccessPolicy& policy);
 
 // Repeats an access check, after the rules were refreshed.
-using Check = std::move_only_function<Result<void>()>;
-using AuthorizationCallback = std::move_only_function<void(Result<void>)>;
+using Check = MoveOnlyFunction<Result<void>()>;
+using AuthorizationCallback = MoveOnlyFunction<void(Result<void>)>;
 
 // This node's rules may be stale, so before refusing a request it fetches the newest ones from the
 // metadata group and checks again. `refusal` is the result of the first check. Fails with
@@ -108,7 +108,7 @@ void authorize_hello(const Router& router, const AccessPolicy& policy, const Cal
                      AuthorizationCallback decided);
 
 // Selects the streams that a listing shows: those on which the caller has `permission`.
-using StreamFilter = std::function<bool(std::string_view name)>;
+using StreamFilter = CopyableFunction<bool(std::string_view name)>;
 [[nodiscard]] StreamFilter visible_streams(const Router& router, const AccessPolicy& policy,
                                            const Caller& caller,
                                            Permission permission = Permission::kAnyPermission);

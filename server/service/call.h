@@ -6,7 +6,6 @@
 #include <atomic>
 #include <cstddef>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -38,7 +38,7 @@ struct ServiceReply {
 };
 
 // Sends the reply. Called exactly once, from any thread.
-using Respond = std::move_only_function<void(ServiceReply)>;
+using Respond = MoveOnlyFunction<void(ServiceReply)>;
 
 // A client's request as passed to the services.
 struct Call {

@@ -6,12 +6,12 @@
 // blocks or throws. An exception from a library becomes kInternal. Services may reply from any
 // reactor.
 
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -39,13 +39,13 @@ struct ServiceContext {
   // Returns the host:port at which clients reach a node, or nothing if it is unknown. Called for
   // each request, because the node's own port may be known only after the server listens. Called on
   // any reactor.
-  std::function<std::optional<std::string>(NodeId)> address_of;
+  CopyableFunction<std::optional<std::string>(NodeId)> address_of;
   // The node's settings for authentication and authorization.
   AccessPolicy access{};
   // The resource pools shared by all callers.
   net::Budgets budgets = net::unlimited_budgets();
   // Returns the CPU time of the calling thread. Simulations have none.
-  std::function<Duration()> thread_cpu_time = [] { return Duration::zero(); };
+  CopyableFunction<Duration()> thread_cpu_time = [] { return Duration::zero(); };
   // Null in simulations, which keep no audit log.
   std::shared_ptr<AuditLog> audit{};
   // Null in simulations, which have no HTTP or syslog input.
@@ -55,7 +55,7 @@ struct ServiceContext {
   // Moves shards between groups to even out the load.
   std::shared_ptr<Balancer> balancer = std::make_shared<Balancer>();
   // Serves requests about alert rules, on other threads (server/alerts). Null in simulations.
-  std::function<void(Call, Respond)> serve_alerts = nullptr;
+  CopyableFunction<void(Call, Respond)> serve_alerts = nullptr;
   // Divides among the data groups the half of Budgets::internal_memory that the nodes' own account
   // can hold. That account carries the batched HTTP appends of all users, so a slow group would
   // otherwise delay the writers of all other groups.

@@ -10,13 +10,13 @@
 //   ingest rule   the writers of its streams              administrators
 //   marker        users who may change it                 users who may change its object
 
-#include <functional>
 #include <optional>
 #include <string>
 
 #include "net/proto/commands.pb.h"
 #include "net/proto/documents.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -34,7 +34,7 @@ struct DocumentInputs {
   const DocumentSet& documents;
   WallTime now;
   // Compiles the query of a search or an ingest rule. Called only for an authorized caller.
-  std::function<Result<void>(const schema::Document&)> check_query;
+  CopyableFunction<Result<void>(const schema::Document&)> check_query;
 };
 
 struct DocumentDecision {

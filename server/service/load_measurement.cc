@@ -21,6 +21,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/data/data_group.h"
@@ -48,7 +49,7 @@ void add_to(wire::AppendRate& sum, const wire::AppendRate& rate) {
 // Collects results from several threads, each in its own slot.
 template <class Part>
 struct Deps {
-  Deps(std::size_t count, std::function<void(std::vector<Part>)> then)
+  Deps(std::size_t count, CopyableFunction<void(std::vector<Part>)> then)
       : parts(count), open(count + 1), done(std::move(then)) {}
   // Called once for each part, and once by the initiator.
   void one_done() {
@@ -57,7 +58,7 @@ struct Deps {
 
   std::vector<Part> parts;
   std::atomic<std::size_t> open;
-  std::function<void(std::vector<Part>)> done;
+  CopyableFunction<void(std::vector<Part>)> done;
 };
 
 struct GroupPart {
@@ -130,7 +131,7 @@ double load_of(const wire::AppendRate& rate) {
 }
 
 void measure_node(const ServiceContext& context, const net::Account& account,
-                  std::optional<StreamId> stream, std::function<void(wire::NodeLoad)> done) {
+                  std::optional<StreamId> stream, CopyableFunction<void(wire::NodeLoad)> done) {
   wire::NodeLoad load;
   load.set_node(context.info.node_id);
   const auto [used, all] = context.info.disk_use();
@@ -162,7 +163,7 @@ void measure_node(const ServiceContext& context, const net::Account& account,
 }
 
 void measure_cluster(const ServiceContext& context, const std::string& stream,
-                     const net::Account& account, std::function<void(ClusterLoad)> done) {
+                     const net::Account& account, CopyableFunction<void(ClusterLoad)> done) {
   const auto table = context.router.table();
   const auto nodes = std::make_shared<Deps<NodePart>>(
       table->nodes().size(),

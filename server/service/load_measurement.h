@@ -5,7 +5,6 @@
 // and callbacks may run on any thread.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -13,6 +12,7 @@
 
 #include "net/proto/client.pb.h"
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 
 namespace lignum::server {
@@ -22,7 +22,7 @@ struct ServiceContext;
 // Reports all shards of `stream` that had appends. Without a stream, reports the 100 busiest shards
 // of each group, but no more than fit into a reply.
 void measure_node(const ServiceContext& context, const net::Account& account,
-                  std::optional<StreamId> stream, std::function<void(wire::NodeLoad)> done);
+                  std::optional<StreamId> stream, CopyableFunction<void(wire::NodeLoad)> done);
 
 struct ClusterLoad {
   // The loads of the nodes that replied.
@@ -43,7 +43,7 @@ struct ClusterLoad {
 // empty, the nodes report their busiest shards. The requests are charged to `account`, or to the
 // node if its name is empty.
 void measure_cluster(const ServiceContext& context, const std::string& stream,
-                     const net::Account& account, std::function<void(ClusterLoad)> done);
+                     const net::Account& account, CopyableFunction<void(ClusterLoad)> done);
 
 // Returns the load figure that the balancer uses: bytes per second, plus a fixed cost for each
 // batch (server/state/meta/shard_balance.h).

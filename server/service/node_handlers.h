@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +14,7 @@
 #include "net/client/admin/admin_types.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
 #include "server/group/disk_limit.h"
@@ -51,50 +51,52 @@ struct NodeInfo {
   std::string data_directory;
   // The wall-clock time at which the process started. Constant, even if the clock is set.
   WallTime start_time{};
-  std::function<std::uint64_t()> uptime_ms;
-  std::function<std::uint64_t()> disk_free_bytes;
+  CopyableFunction<std::uint64_t()> uptime_ms;
+  CopyableFunction<std::uint64_t()> disk_free_bytes;
   // Used bytes of the data disk, and the sum of used and available bytes, as in `df`. 0: unknown.
-  std::function<std::pair<std::uint64_t, std::uint64_t>()> disk_use = [] {
+  CopyableFunction<std::pair<std::uint64_t, std::uint64_t>()> disk_use = [] {
     return std::pair<std::uint64_t, std::uint64_t>();
   };
-  std::function<std::uint64_t()> resident_bytes;
+  CopyableFunction<std::uint64_t()> resident_bytes;
   // The part of limits.memory for the summaries of segments and the state of producers. 0: unknown.
   std::uint64_t retained_bytes_max = 0;
-  std::function<Duration()> cpu_time;
+  CopyableFunction<Duration()> cpu_time;
   // The count of net::StallWatch.
-  std::function<std::uint64_t()> stalls = [] { return std::uint64_t{0}; };
-  std::function<std::uint32_t()> connections;
+  CopyableFunction<std::uint64_t()> stalls = [] { return std::uint64_t{0}; };
+  CopyableFunction<std::uint32_t()> connections;
   // The number of unauthenticated connections.
-  std::function<std::uint32_t()> connections_without_login = [] { return 0U; };
+  CopyableFunction<std::uint32_t()> connections_without_login = [] { return 0U; };
   // 0 while the node does not serve HTTP.
-  std::function<std::uint16_t()> http_port = [] { return std::uint16_t{0}; };
+  CopyableFunction<std::uint16_t()> http_port = [] { return std::uint16_t{0}; };
   // True if the node runs with --insecure, which allows access without encryption or
   // authentication.
   bool insecure = false;
   // How far the wall clock is ahead of those of the other nodes; empty if none is known.
-  std::function<std::optional<Duration>()> clock_ahead = [] { return std::nullopt; };
+  CopyableFunction<std::optional<Duration>()> clock_ahead = [] { return std::nullopt; };
   // Changes the level of the node's own diagnostic log, given the name of a level.
-  std::function<Result<std::string>(std::string_view)> set_log_level;
+  CopyableFunction<Result<std::string>(std::string_view)> set_log_level;
   // Generates a user key: "lgn_" and 32 random bytes as 43 characters (base64url).
-  std::function<std::string()> make_user_key = nullptr;
+  CopyableFunction<std::string()> make_user_key = nullptr;
   // The cluster's public key, for connection strings. Empty while the node has no token.
-  std::function<std::string()> cluster_key = [] { return std::string(); };
+  CopyableFunction<std::string()> cluster_key = [] { return std::string(); };
   // Signs the digest of a backup file with the cluster's key (Ed25519, 64 bytes). Returns an empty
   // string while the node has no token.
-  std::function<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
+  CopyableFunction<std::string(std::string_view digest)> sign_backup = [](std::string_view) {
     return std::string();
   };
-  std::function<AlertingStatus()> alerting = [] { return AlertingStatus(); };
+  CopyableFunction<AlertingStatus()> alerting = [] { return AlertingStatus(); };
   // Empty if the node makes no backups.
-  std::function<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
+  CopyableFunction<std::optional<wire::BackupStatus>()> backup = [] { return std::nullopt; };
   // Both are empty while the node has no certificate.
-  std::function<std::optional<wire::CertificateStatus>()> certificate = [] { return std::nullopt; };
-  std::function<std::optional<WallTime>()> certificate_expiration = [] { return std::nullopt; };
+  CopyableFunction<std::optional<wire::CertificateStatus>()> certificate = [] {
+    return std::nullopt;
+  };
+  CopyableFunction<std::optional<WallTime>()> certificate_expiration = [] { return std::nullopt; };
   // Outlives the handlers. May be null.
   const DiskLimit* disk_limit = nullptr;
-  std::function<GrowthPolicy()> growth_policy = [] { return GrowthPolicy(); };
+  CopyableFunction<GrowthPolicy()> growth_policy = [] { return GrowthPolicy(); };
   // The problems of alerting, and the refused clients, with all details. At most one for each code.
-  std::function<std::vector<NodeProblem>()> problems = [] { return std::vector<NodeProblem>(); };
+  CopyableFunction<std::vector<NodeProblem>()> problems = [] { return std::vector<NodeProblem>(); };
 };
 
 // True if the status may show the caller the names of users, streams, rules and receivers. Status

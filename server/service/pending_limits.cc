@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -27,7 +27,7 @@ namespace lignum::server {
 
 namespace {
 
-using Planned = std::move_only_function<void(Result<PlannedChange>)>;
+using Planned = MoveOnlyFunction<void(Result<PlannedChange>)>;
 
 std::optional<std::int64_t> if_lower(std::int64_t limit, std::int64_t before) {
   return limit >= 0 && (before < 0 || limit < before) ? std::optional(limit) : std::nullopt;

@@ -3,11 +3,11 @@
 // Decides whether the lower limits in a request take effect at once or wait, so that they can be
 // undone (docs/design/0063-undo.md). Every front end changes a stream through this rule.
 
-#include <functional>
 #include <optional>
 
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/group/router.h"
 #include "server/service/call.h"
 
@@ -27,6 +27,6 @@ struct PlannedChange {
 // it is a topic setting, or if the cluster has no undo window. An invalid request is not refused
 // here. Fails if the metadata cannot be confirmed. `done` runs on an arbitrary thread.
 void plan_change(const Router& router, const Call& call,
-                 std::move_only_function<void(Result<PlannedChange>)> done);
+                 MoveOnlyFunction<void(Result<PlannedChange>)> done);
 
 }  // namespace lignum::server

@@ -6,7 +6,6 @@
 // this node's Raft groups.
 
 #include <atomic>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,6 +14,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/access/access_table.h"
@@ -88,7 +88,7 @@ void serve_change_stream(const Router& router, const Call& call, Respond respond
 void serve_deletion(const Router& router, const Call& call, Respond respond);
 
 // Returns the host:port at which clients reach a node. Empty if it is unknown.
-using AddressOf = std::function<std::optional<std::string>(NodeId)>;
+using AddressOf = CopyableFunction<std::optional<std::string>(NodeId)>;
 
 // Tells a client how to reach the nodes and groups of the cluster.
 void serve_routing(const Router& router, const AddressOf& address_of, Respond respond);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -23,6 +22,7 @@
 #include "net/wire/session_resources.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -210,7 +210,7 @@ wire::SearchStats Search::stats() {
   return stats_;
 }
 
-bool PooledSearchJob::admit(std::move_only_function<void()> wake) {
+bool PooledSearchJob::admit(MoveOnlyFunction<void()> wake) {
   if (!slot_) {
     auto grant =
         search_->context().budgets.searches.acquire(search_->account(), 1, std::move(wake));

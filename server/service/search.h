@@ -10,7 +10,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -21,6 +20,7 @@
 #include "net/wire/memory_meter.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -103,7 +103,7 @@ class PooledSearchJob final : public SearchJob {
   explicit PooledSearchJob(std::shared_ptr<Search> search, std::size_t jobs = 1)
       : search_(std::move(search)), jobs_(jobs) {}
 
-  [[nodiscard]] bool admit(std::move_only_function<void()> wake) override;
+  [[nodiscard]] bool admit(MoveOnlyFunction<void()> wake) override;
   [[nodiscard]] Result<std::vector<storage::SearchResult>> run(
       storage::SearchPlan plan, std::span<const storage::SearchedShard> shards) override;
   [[nodiscard]] TierWait store_wait() const override {

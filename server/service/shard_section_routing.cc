@@ -18,6 +18,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/requests.h"
@@ -132,8 +133,8 @@ class SectionWalk : public std::enable_shared_from_this<SectionWalk> {
   }
 
  private:
-  using Then = std::function<void(ServiceReply)>;
-  using IsEnough = std::function<bool(const wire::Response&)>;
+  using Then = CopyableFunction<void(ServiceReply)>;
+  using IsEnough = CopyableFunction<bool(const wire::Response&)>;
 
   [[nodiscard]] const net::Section& newest() const { return sections_.back(); }
 

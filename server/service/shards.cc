@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +21,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/waiters.h"
@@ -102,7 +102,7 @@ ServiceReply list_shards(const net::RoutingTable& table, const ClusterLoad& load
 
 // Calls `use` on the metadata group's reactor, once the local metadata is up to date.
 void with_metadata(const Router& router, MonotonicTime deadline, Respond respond,
-                   std::move_only_function<void(MetaGroup&, Respond)> use) {
+                   MoveOnlyFunction<void(MetaGroup&, Respond)> use) {
   router.on_meta(
       [deadline, respond = std::move(respond), use = std::move(use)](MetaGroup& meta) mutable {
         meta.when_current(deadline, [&meta, respond = std::move(respond),
@@ -176,7 +176,7 @@ class Move : public std::enable_shared_from_this<Move> {
   }
 
   void send_request(GroupId group, wire::Request request,
-                    std::function<void(const wire::Response&)> then) {
+                    CopyableFunction<void(const wire::Response&)> then) {
     net::Call call;
     call.request = std::move(request);
     call.request.set_group(group.value());

@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -21,6 +20,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/settings/options.h"
 
 namespace lignum::server {
@@ -79,7 +79,7 @@ struct CommandInput {
   std::vector<std::string> arguments;
   std::vector<std::pair<std::string, std::string>> environment;
   // Returns the text of a file, or fails with kNotFound or kIo.
-  std::function<Result<std::string>(const std::string&)> read_file;
+  CopyableFunction<Result<std::string>(const std::string&)> read_file;
 };
 
 // Fails with kInvalidArgument and a message for the user; logd then exits with code 2.

@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/object/store_url.h"
 #include "storage/text/address_range.h"
 #include "storage/text/encoding.h"
@@ -48,8 +49,8 @@ enum class Shape : std::uint8_t { kText, kNumber, kSwitch };
 
 // How a value is parsed and printed. Printed text parses back to the same value.
 struct Kind {
-  std::function<Result<void>(Options&, std::string_view)> parse;
-  std::function<std::string(const Options&)> print;
+  CopyableFunction<Result<void>(Options&, std::string_view)> parse;
+  CopyableFunction<std::string(const Options&)> print;
   Shape shape = Shape::kText;
 };
 

@@ -5,7 +5,6 @@
 
 #include <boost/json/object.hpp>
 #include <chrono>
-#include <functional>
 #include <initializer_list>
 #include <memory>
 #include <optional>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/access/external_identity.h"
@@ -77,9 +77,9 @@ class OidcClient {
 
   struct Deps {
     std::shared_ptr<const Provider> provider;
-    std::function<Result<OutboundResponse>(OutboundRequest)> send;
-    std::function<Now()> now;
-    std::function<void(const std::string&)> warn;
+    CopyableFunction<Result<OutboundResponse>(OutboundRequest)> send;
+    CopyableFunction<Now()> now;
+    CopyableFunction<void(const std::string&)> warn;
   };
   // `previous` is the client for the provider's former settings, or null. The keys that it has
   // fetched are kept, so that a change of the settings during an outage locks out no program.

@@ -9,7 +9,6 @@
 #include <atomic>
 #include <compare>
 #include <cstddef>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -19,6 +18,7 @@
 #include "net/proto/access.pb.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/access/caller.h"
@@ -46,9 +46,9 @@ class SsoService {
  public:
   using LoginPtr = std::shared_ptr<const net::Login>;
   // Called once, on any thread.
-  using Verified = std::move_only_function<void(Result<LoginPtr>)>;
+  using Verified = MoveOnlyFunction<void(Result<LoginPtr>)>;
   // Called once: on a thread that may block, or with the reason why the job is not run.
-  using Job = std::move_only_function<void(Result<void> admitted)>;
+  using Job = MoveOnlyFunction<void(Result<void> admitted)>;
 
   // A verified JWT or a proxy's statement is checked again after this time.
   static constexpr Duration kCacheFor = kMinute;

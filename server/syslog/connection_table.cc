@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <tuple>
@@ -10,12 +9,13 @@
 #include <vector>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::server::syslog {
 
 ConnectionTable::Lease::Lease(ConnectionTable& table, std::string sender,
-                              std::function<void()> on_evicted)
+                              CopyableFunction<void()> on_evicted)
     : table_(table),
       sender_(std::move(sender)),
       on_evicted_(std::move(on_evicted)),
@@ -55,8 +55,8 @@ void ConnectionTable::evict(Lease& victim) {
   victim.on_evicted_();
 }
 
-std::unique_ptr<ConnectionTable::Lease> ConnectionTable::admit(const std::string& sender,
-                                                               std::function<void()> on_evicted) {
+std::unique_ptr<ConnectionTable::Lease> ConnectionTable::admit(
+    const std::string& sender, CopyableFunction<void()> on_evicted) {
   auto lease = std::make_unique<Lease>(*this, sender, std::move(on_evicted));
   // Declared after the lease, whose destructor needs the lock.
   const MutexLock lock(mutex_);

@@ -9,7 +9,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::server::syslog {
@@ -32,7 +32,7 @@ class ConnectionTable {
   class Lease {
    public:
     // Use ConnectionTable::admit().
-    Lease(ConnectionTable& table, std::string sender, std::function<void()> on_evicted);
+    Lease(ConnectionTable& table, std::string sender, CopyableFunction<void()> on_evicted);
     ~Lease();
     Lease(const Lease&) = delete;
     Lease& operator=(const Lease&) = delete;
@@ -49,7 +49,7 @@ class ConnectionTable {
 
     ConnectionTable& table_;
     const std::string sender_;
-    const std::function<void()> on_evicted_;
+    const CopyableFunction<void()> on_evicted_;
     // The table's mutex guards these two.
     net::Grant connection_;
     net::Grant buffers_;
@@ -67,7 +67,7 @@ class ConnectionTable {
   // Returns null if the connection is refused. `on_evicted` runs on any thread, under the table's
   // lock, so it must not use the table or a lease.
   [[nodiscard]] std::unique_ptr<Lease> admit(const std::string& sender,
-                                             std::function<void()> on_evicted) EXCLUDES(mutex_);
+                                             CopyableFunction<void()> on_evicted) EXCLUDES(mutex_);
 
  private:
   // Lease::connection_ or Lease::buffers_.

@@ -2,11 +2,11 @@
 
 // What the UDP receiver and the TCP sessions of the syslog input share.
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/process/access_log.h"
 #include "server/settings/options.h"
@@ -24,7 +24,7 @@ struct ReceiverContext {
   std::vector<AddressRange> allowed;
   std::string stream;
   bool arrival_time = false;
-  std::function<WallTime()> now;
+  CopyableFunction<WallTime()> now;
   ConnectionTable& connections;
   MessageQueue& queue;
   Counters& counters;

@@ -23,6 +23,7 @@
 #include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/base/env.h"
 #include "server/group/router.h"
 #include "server/replica/node_fitness.h"
@@ -269,7 +270,7 @@ class SyslogService::Impl {
   }
 
   std::unique_ptr<net::Session> make_session(Transport transport, const net::ConnectionInfo& info,
-                                             std::move_only_function<void()> wake) const {
+                                             MoveOnlyFunction<void()> wake) const {
     // Created first, so that a refused sender gets no handshake.
     auto session = std::make_unique<SyslogSession>(context_, info, std::move(wake));
     if (transport != Transport::kTls || session->is_refused()) return session;

@@ -4,7 +4,6 @@
 
 #include <charconv>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -15,6 +14,7 @@
 #include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/time.h"
 #include "server/settings/options.h"
@@ -38,7 +38,7 @@ HostPort sender_of(std::string_view peer) {
 
 class SyslogSession::Waker {
  public:
-  explicit Waker(std::move_only_function<void()> wake) : wake_(std::move(wake)) {}
+  explicit Waker(MoveOnlyFunction<void()> wake) : wake_(std::move(wake)) {}
 
   void wake() EXCLUDES(mutex_) {
     const MutexLock lock(mutex_);
@@ -51,11 +51,11 @@ class SyslogSession::Waker {
 
  private:
   Mutex mutex_;
-  std::move_only_function<void()> wake_ GUARDED_BY(mutex_);
+  MoveOnlyFunction<void()> wake_ GUARDED_BY(mutex_);
 };
 
 SyslogSession::SyslogSession(const ReceiverContext& context, const net::ConnectionInfo& info,
-                             std::move_only_function<void()> wake)
+                             MoveOnlyFunction<void()> wake)
     : context_(context),
       sender_(sender_of(info.peer)),
       account_{.name = sender_.host, .direction = net::Account::Direction::kConnection},

@@ -3,7 +3,6 @@
 // One TCP or TLS connection of a syslog sender.
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -11,6 +10,7 @@
 
 #include "net/wire/resource_budget.h"
 #include "net/wire/session.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/settings/options.h"
@@ -27,7 +27,7 @@ class SyslogSession final : public net::Session {
  public:
   // `context` must outlive the call of close().
   SyslogSession(const ReceiverContext& context, const net::ConnectionInfo& info,
-                std::move_only_function<void()> wake);
+                MoveOnlyFunction<void()> wake);
   ~SyslogSession() override { close(); }
   SyslogSession(const SyslogSession&) = delete;
   SyslogSession& operator=(const SyslogSession&) = delete;

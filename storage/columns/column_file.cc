@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
@@ -248,7 +248,7 @@ Result<void> ColumnFile::read_footer(const Request& request) const {
 // ---------------------------------------------------------------- verification
 
 Result<void> verify_column_file(const ColumnFile& file, const storage::File& segment,
-                                const std::function<Result<void>()>& check_cancelled) {
+                                const CopyableFunction<Result<void>()>& check_cancelled) {
   constexpr std::uint64_t kStepBytes = std::uint64_t{1} << 20;
   TRY_ASSIGN(corrupt_ranges, file.reader()->check());
   if (!corrupt_ranges.empty()) {

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "storage/columns/block_reader.h"
@@ -104,7 +104,8 @@ class ColumnFile final : public ReadOnlyFile {
 // it is on the disk, before the file replaces the segment. `check_cancelled` is called for each
 // MiB; its error aborts the comparison. Fails with kCorrupt if the two differ or if any copy of a
 // part is corrupt, and with the errors of reading either.
-[[nodiscard]] Result<void> verify_column_file(const ColumnFile& file, const storage::File& segment,
-                                              const std::function<Result<void>()>& check_cancelled);
+[[nodiscard]] Result<void> verify_column_file(
+    const ColumnFile& file, const storage::File& segment,
+    const CopyableFunction<Result<void>()>& check_cancelled);
 
 }  // namespace lignum::columns

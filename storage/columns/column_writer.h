@@ -6,9 +6,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/columns/bloom_filter.h"
 #include "storage/columns/dictionary_builder.h"
@@ -53,7 +53,7 @@ struct ColumnWriterOptions {
   std::size_t filter_keys_max = BloomFilterWriter::kKeysMax;
   DictionaryLimits dictionary = {};
   // Called after about every block. An error aborts the work, and is returned. May be empty.
-  std::function<Result<void>()> check_cancelled = {};
+  CopyableFunction<Result<void>()> check_cancelled = {};
   // If true, blocks of ordinary batches are not read back. The caller must then compare the file
   // with the segment (verify_column_file()), and write it again without this option if they differ.
   bool caller_verifies = false;

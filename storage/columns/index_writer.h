@@ -5,11 +5,11 @@
 // to read those from the segment.
 
 #include <cstddef>
-#include <functional>
 #include <utility>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "storage/columns/file_builder.h"
@@ -26,7 +26,7 @@ class IndexWriter {
     Hash128 key;
     FileVersion version = FileVersion::k2;
     KeyExtractor extractor = {};
-    std::function<Result<void>()> check_cancelled = {};
+    CopyableFunction<Result<void>()> check_cancelled = {};
     // The approximate limit for the writer's memory, which includes the file. It also determines
     // the size of the blocks and of the dictionary.
     std::size_t memory_bytes_max = 0;

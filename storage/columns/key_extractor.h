@@ -4,10 +4,10 @@
 // (bloom_filter.h). search/filter_keys.h implements it.
 
 #include <cstdint>
-#include <functional>
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "storage/format/record.h"
 
 namespace lignum::columns {
@@ -28,11 +28,11 @@ struct KeyExtractor {
   // Stored in the file. A search ignores a filter that has another version.
   std::uint32_t version = 0;
   // Adds the keys of a record. If it is empty, the file gets no filter.
-  std::function<void(const RecordView& record, RecordKeys& keys)> extract = {};
+  CopyableFunction<void(const RecordView& record, RecordKeys& keys)> extract = {};
   // Adds the keys of a piece of a record, so that a repeated piece is examined once (block_keys.h).
   // Returns false if a record with this piece may have further keys. If it is empty, `extract` is
   // called for every record.
-  std::function<bool(std::string_view piece, RecordKeys& keys)> extract_piece = {};
+  CopyableFunction<bool(std::string_view piece, RecordKeys& keys)> extract_piece = {};
 };
 
 }  // namespace lignum::columns

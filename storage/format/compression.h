@@ -13,13 +13,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 
 namespace lignum {
@@ -57,7 +57,7 @@ struct Recompressed {
 
 // Called with the total number of bytes that decompression is about to hold. An error aborts the
 // decompression and is returned unchanged. May be empty.
-using MemoryCheck = std::function<Result<void>(std::size_t bytes)>;
+using MemoryCheck = CopyableFunction<Result<void>(std::size_t bytes)>;
 
 // Decompresses all of `bytes`. kTooLarge if the result would exceed `bytes_max`; kCorrupt if
 // `bytes` is not exactly one stream of this codec.

@@ -18,12 +18,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <functional>
 #include <string>
 #include <utility>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "storage/io/disk_pacer.h"
 #include "storage/io/posix_descriptor.h"
@@ -74,8 +74,8 @@ bool FileReclaimer::may_defer(const DiskPacer& pacer, int descriptor) const {
 }
 
 Result<void> FileReclaimer::adopt(DiskPacer& pacer, int directory, const std::string& name,
-                                  const std::function<Result<void>()>& unlink,
-                                  const std::function<Result<void>()>& sync) {
+                                  const CopyableFunction<Result<void>()>& unlink,
+                                  const CopyableFunction<Result<void>()>& sync) {
   struct stat status{};
   if (::fstatat(directory, name.c_str(), &status, AT_SYMLINK_NOFOLLOW) != 0 ||
       !S_ISREG(status.st_mode)) {

@@ -6,10 +6,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "storage/io/disk_pacer.h"
 #include "storage/io/posix_descriptor.h"
@@ -41,8 +41,8 @@ class FileReclaimer {
   // result. Takes over the file that had this name, if that is safe and worthwhile. For a
   // replacement, `sync` is Directory::sync(), which is called before the old file loses any block.
   Result<void> adopt(DiskPacer& pacer, int directory, const std::string& name,
-                     const std::function<Result<void>()>& unlink,
-                     const std::function<Result<void>()>& sync) EXCLUDES(mutex_);
+                     const CopyableFunction<Result<void>()>& unlink,
+                     const CopyableFunction<Result<void>()>& sync) EXCLUDES(mutex_);
   // The number of adopted files that wait for a step.
   [[nodiscard]] std::size_t pending() const EXCLUDES(mutex_);
 

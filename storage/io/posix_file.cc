@@ -16,7 +16,6 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -27,6 +26,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/yield_point.h"
 #include "storage/io/background_io.h"
@@ -443,8 +443,8 @@ class PosixDirectory final : public Directory {
     return {};
   }
 
-  Result<void> unlink_with(std::string_view name, const std::function<Result<void>()>& unlink,
-                           const std::function<Result<void>()>& then_sync = {}) {
+  Result<void> unlink_with(std::string_view name, const CopyableFunction<Result<void>()>& unlink,
+                           const CopyableFunction<Result<void>()>& then_sync = {}) {
     if (!reclaimer_) return unlink();
     return reclaimer_->adopt(*pacer_, descriptor_.get(), std::string(name), unlink, then_sync);
   }

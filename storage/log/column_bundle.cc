@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -14,6 +13,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -256,7 +256,7 @@ Result<SegmentPtr> open_column_bundle(GroupId group, const Payload& object, std:
 }
 
 Result<std::vector<Entry>> read_column_bundle(const Segment& bundle,
-                                              const std::function<bool(ShardKey)>& wanted) {
+                                              const CopyableFunction<bool(ShardKey)>& wanted) {
   TRY_ASSIGN(index, bundle.load_index());
   std::vector<Location> locations;
   for (const auto& [key, entries] : index->shards()) {

@@ -9,13 +9,13 @@
 //
 // The functions here do no I/O, and any thread may call them.
 
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -53,6 +53,6 @@ inline constexpr Errc kNotInSidecar = Errc::kOverloaded;
 // Returns the batches of an open bundle in order, with no index, term or group chain in their
 // headers. If `wanted` is set, only those shards are decoded. Fails with kCorrupt.
 [[nodiscard]] Result<std::vector<Entry>> read_column_bundle(
-    const Segment& bundle, const std::function<bool(ShardKey)>& wanted = nullptr);
+    const Segment& bundle, const CopyableFunction<bool(ShardKey)>& wanted = nullptr);
 
 }  // namespace lignum::storage

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -77,7 +77,7 @@ class SegmentJob : public IdleJob {
  protected:
   // Reads the entries, and verifies every checksum.
   Result<void> read(const File& file, std::span<const Location> rest,
-                    const std::function<Result<void>(const Entry&)>& visit) const {
+                    const CopyableFunction<Result<void>(const Entry&)>& visit) const {
     while (!rest.empty()) {
       TRY(check_cancelled());
       Segment::Reading reading = segment_->read(file, rest, kStepBytes);

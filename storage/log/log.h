@@ -24,10 +24,10 @@
 // A log can have 75,000 segments, so a method that is called for each tick, append or request
 // should not visit all of them. docs/design/0059-many-segments.md lists those that still do.
 
-#include <functional>
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/log/log_cleaning.h"
 #include "storage/log/log_reader.h"
@@ -39,7 +39,7 @@ namespace lignum::storage {
 class Log : public TransferableLog, public LogSpace, public LogReader, public LogCleaning {
  public:
   // Sets a callback that runs on the reactor thread whenever prepare_error() is set or cleared.
-  virtual void on_preparation(std::function<void()> changed) = 0;
+  virtual void on_preparation(CopyableFunction<void()> changed) = 0;
   // The error if a sync of the directory failed (Directory::sync_error()). The process must then be
   // stopped.
   [[nodiscard]] virtual std::optional<Error> sync_error() const { return std::nullopt; }

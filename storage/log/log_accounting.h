@@ -5,11 +5,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -25,7 +25,7 @@ struct DiskLimitPolicy {
 
 // Returns the append time up to which the records of a shard may be evicted, that is, trimmed to
 // keep a node within its disk limit. Returns nullopt if they never may.
-using EvictableUntil = std::function<std::optional<WallTime>(ShardKey)>;
+using EvictableUntil = CopyableFunction<std::optional<WallTime>(ShardKey)>;
 
 // Where the disk space of a log is, in bytes. Each byte is in exactly one account.
 struct SpaceAccounts {
@@ -74,7 +74,7 @@ struct SpaceForecast {
 
 // Continues a forecast for about `cost_max` units of SpaceForecast::cost, which must not be 0.
 // Returns nullopt if it must be called again. It does not refer to the log.
-using ForecastSteps = std::move_only_function<std::optional<SpaceForecast>(std::uint64_t cost_max)>;
+using ForecastSteps = MoveOnlyFunction<std::optional<SpaceForecast>(std::uint64_t cost_max)>;
 
 struct LogUsage {
   std::uint64_t bytes = 0;       // uncompressed size of the segments

@@ -5,12 +5,12 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
@@ -52,7 +52,7 @@ struct PurgeBacklog {
   Index snapshot_file{};
 };
 
-using SummaryJob = std::move_only_function<Result<void>()>;
+using SummaryJob = MoveOnlyFunction<Result<void>()>;
 
 class LogCleaning : public LogAccounting {
  public:

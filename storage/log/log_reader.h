@@ -9,12 +9,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -100,7 +100,7 @@ class BatchCollector;
 
 // The deferred search that LogReader::search_shards() returns, with one result for each shard. It
 // may run on any thread, is called once, and keeps the segments that it needs open.
-using SearchPlan = std::move_only_function<std::vector<SearchResult>(BatchCollector*)>;
+using SearchPlan = MoveOnlyFunction<std::vector<SearchResult>(BatchCollector*)>;
 
 class LogReader {
  public:

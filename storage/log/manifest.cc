@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <cstdlib>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -17,6 +16,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -274,7 +274,7 @@ Manifest ManifestFile::current() const {
   return manifest_;
 }
 
-Result<void> ManifestFile::edit(const std::function<void(Manifest&)>& change) {
+Result<void> ManifestFile::edit(const CopyableFunction<void(Manifest&)>& change) {
   // The lock is held during the I/O. A flush and the cleaner edit from different threads, and if
   // both started from the same version, the second would undo the change of the first.
   const MutexLock lock(mutex_);

@@ -13,7 +13,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -128,7 +128,7 @@ class ManifestFile {
   // Applies `change` to a copy of the manifest, makes it durable and then makes it current. After
   // an error, current() is unchanged. So is the file, unless the sync of the directory failed: the
   // next start may then find either version, so the caller must keep the segments of both.
-  Result<void> edit(const std::function<void(Manifest&)>& change) EXCLUDES(mutex_);
+  Result<void> edit(const CopyableFunction<void(Manifest&)>& change) EXCLUDES(mutex_);
   // Preallocates the file (kManifestSpareName) that the next edit() writes, so that the edit needs
   // no more disk space: a full disk must not stop the log from starting its next segment. Fails
   // with kNoSpace or kIo.

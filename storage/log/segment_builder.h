@@ -7,13 +7,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/frame_codec.h"
 #include "storage/format/log_position.h"
@@ -27,7 +27,7 @@
 namespace lignum::storage {
 
 // Called regularly during long work. An error ends the work, and is returned.
-using CancellationCheck = std::function<Result<void>()>;
+using CancellationCheck = CopyableFunction<Result<void>()>;
 
 // A sealed segment, its search_index_key(), and its plain bytes.
 struct PlainSegment {

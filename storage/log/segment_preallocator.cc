@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -11,6 +10,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/frame_codec.h"
 #include "storage/io/disk_reserve.h"
@@ -72,7 +72,7 @@ void SegmentPreallocator::abandon() {
   done_ = nullptr;
 }
 
-void SegmentPreallocator::run(std::move_only_function<Result<void>()> work) {
+void SegmentPreallocator::run(MoveOnlyFunction<Result<void>()> work) {
   CHECK(!running_);
   running_ = true;
   runner_(

@@ -10,7 +10,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/columns/key_extractor.h"
@@ -38,8 +38,8 @@ class ColumnCache;
 namespace lignum::storage {
 
 // Runs `work` on a background thread, then `done` on the log's reactor thread.
-using BackgroundRunner = std::function<void(std::move_only_function<Result<void>()> work,
-                                            std::move_only_function<void(Result<void>)> done)>;
+using BackgroundRunner = CopyableFunction<void(MoveOnlyFunction<Result<void>()> work,
+                                               MoveOnlyFunction<void(Result<void>)> done)>;
 
 // While one flush is in progress, a second one starts once this many bytes are buffered, so that
 // the disk does not idle between them. Below this size it is better to wait and batch more entries.
@@ -82,7 +82,7 @@ struct SegmentedLogOptions {
   // empty, no search indexes are built.
   columns::KeyExtractor search_keys{};
   // Returns the cluster's level, which decides the version of new column files. Thread-safe.
-  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
+  CopyableFunction<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
   // Shared by the logs of a node. If it is null, each read of a column file decodes it again.
   std::shared_ptr<columns::ColumnCache> column_cache{};
   std::size_t in_memory_index_bytes = kInMemoryIndexBytes;
@@ -157,7 +157,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
     std::string file_name;
   };
   // Called once, on the reactor thread. After an error the file is removed or left as an orphan.
-  using Done = std::function<void(Result<void>)>;
+  using Done = CopyableFunction<void(Result<void>)>;
 
   // `directory` must outlive any work in progress.
   SegmentPreallocator(Directory& directory, std::shared_ptr<ManifestFile> manifest,
@@ -191,7 +191,7 @@ class SegmentPreallocator final : public std::enable_shared_from_this<SegmentPre
   static constexpr std::size_t kChunkMax = std::size_t{1} << 20;
 
  private:
-  void run(std::move_only_function<Result<void>()> work);
+  void run(MoveOnlyFunction<Result<void>()> work);
   void on_step_done(const Result<void>& outcome);
   void continue_with(std::size_t chunk);
   // On a background thread.
@@ -284,7 +284,7 @@ class SpareSegments {
   // Starts another preallocation if the last one failed.
   void retry(const Demand& demand);
   // Sets a callback that runs whenever error() is set or cleared.
-  void on_change(std::function<void()> changed) { changed_ = std::move(changed); }
+  void on_change(CopyableFunction<void()> changed) { changed_ = std::move(changed); }
   // Abandons the current preallocation. A step that is already running still finishes.
   void stop();
 
@@ -308,7 +308,7 @@ class SpareSegments {
   SpaceUse next_use_ = SpaceUse::kRecords;
   // True if not even a segment for trims could be made, until a preallocation succeeds.
   bool trims_refused_ = false;
-  std::function<void()> changed_;
+  CopyableFunction<void()> changed_;
 };
 
 }  // namespace lignum::storage

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <utility>
@@ -11,6 +10,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "storage/io/file.h"
 #include "storage/io/huge_page_pool.h"
@@ -84,7 +84,7 @@ Result<void> LogFlush::run_step(Step& step) {
     return write->file->write_at(write->position, write->buffer.bytes().first(write->bytes));
   }
   if (auto* sync = std::get_if<SyncFile>(&step)) return sync->file->sync();
-  if (auto* change = std::get_if<std::function<void(Manifest&)>>(&step)) {
+  if (auto* change = std::get_if<CopyableFunction<void(Manifest&)>>(&step)) {
     return manifest_->edit(*change);
   }
   if (auto* removal = std::get_if<RemoveFile>(&step)) {

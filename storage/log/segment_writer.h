@@ -10,7 +10,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <utility>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
@@ -86,7 +86,7 @@ class LogFlush final : public FlushJob {
   // A failed removal does not fail the flush.
   void remove(SegmentPtr segment) { steps_.emplace_back(RemoveFile{std::move(segment)}); }
   // Changes the manifest, the log's list of segments.
-  void edit(std::function<void(Manifest&)> change) { steps_.emplace_back(std::move(change)); }
+  void edit(CopyableFunction<void(Manifest&)> change) { steps_.emplace_back(std::move(change)); }
 
   Result<void> run() override;
   // Returns the largest buffer that was written, for reuse.
@@ -108,8 +108,8 @@ class LogFlush final : public FlushJob {
   struct RemoveFile {
     SegmentPtr segment;
   };
-  using Step =
-      std::variant<BlockWrite, SyncFile, SyncDirectory, RemoveFile, std::function<void(Manifest&)>>;
+  using Step = std::variant<BlockWrite, SyncFile, SyncDirectory, RemoveFile,
+                            CopyableFunction<void(Manifest&)>>;
 
   Result<void> run_step(Step& step);
 

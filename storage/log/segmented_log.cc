@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -413,7 +413,7 @@ SpareSegments::Spare SegmentedLog::unprepared_segment() {
   return spare;
 }
 
-void SegmentedLog::begin_segment(std::function<void(Manifest&)> change) {
+void SegmentedLog::begin_segment(CopyableFunction<void(Manifest&)> change) {
   CHECK(staged_ != nullptr);
   std::optional<SpareSegments::Spare> ready = spares_.take();
   SpareSegments::Spare spare = ready ? *std::move(ready) : unprepared_segment();

@@ -47,7 +47,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -58,6 +57,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -149,7 +149,7 @@ class SegmentedLog final : public Log {
   }
   [[nodiscard]] std::uint64_t preparation_steps() const override { return spares_.steps(); }
   void retry_preparation() override { spares_.retry(demand()); }
-  void on_preparation(std::function<void()> changed) override {
+  void on_preparation(CopyableFunction<void()> changed) override {
     spares_.on_change(std::move(changed));
   }
   void stop_preparing() override { spares_.stop(); }
@@ -308,7 +308,7 @@ class SegmentedLog final : public Log {
   // end at `frames_end`. begin_segment() stages the manifest edit, including `change`, and then the
   // header of the next segment.
   [[nodiscard]] SegmentRecord seal_active(std::uint64_t frames_end);
-  void begin_segment(std::function<void(Manifest&)> change);
+  void begin_segment(CopyableFunction<void(Manifest&)> change);
   // The part of complete_flush() for a job from take_restore().
   void complete_restore(FlushJob& job);
   // Makes a new, empty segment the active one.

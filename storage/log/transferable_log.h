@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/log_position.h"
 #include "storage/log/raft_log.h"
@@ -20,21 +20,21 @@ namespace lignum::storage {
 // The deferred reads that read_retained() and find_position() return. Such a function reads from
 // disk, may run on any thread and is called once. It keeps the segments that it needs open, and
 // fails with kCorrupt (naming the file and byte) or kIo.
-using RetainedRead = std::move_only_function<Result<std::vector<RetainedItem>>()>;
-using PositionSearch = std::move_only_function<Result<std::optional<LogPosition>>()>;
+using RetainedRead = MoveOnlyFunction<Result<std::vector<RetainedItem>>()>;
+using PositionSearch = MoveOnlyFunction<Result<std::optional<LogPosition>>()>;
 // The same for read_for_snapshot(), which returns either items or a part of a file.
 struct LogChunk {
   std::vector<RetainedItem> items{};
   std::optional<ColumnFilePart> file{};
 };
-using LogChunkRead = std::move_only_function<Result<LogChunk>()>;
+using LogChunkRead = MoveOnlyFunction<Result<LogChunk>()>;
 // The same for scrub().
 struct Scrubbed {
   // The last index that was verified, and the bytes that were read for it.
   Index last;
   std::uint64_t bytes = 0;
 };
-using ScrubStep = std::move_only_function<Result<Scrubbed>()>;
+using ScrubStep = MoveOnlyFunction<Result<Scrubbed>()>;
 
 // The plain size of some sealed segments, in units of a full segment.
 struct SegmentCounts {

@@ -27,7 +27,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -39,6 +38,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/format/byte_order.h"
 #include "storage/io/thread_name.h"
 #include "storage/node/state_store.h"
@@ -229,7 +229,7 @@ Result<void> LevelDbStateStore::write(const std::vector<StateWrite>& batch) {
 
 Result<void> LevelDbStateStore::scan(
     std::string_view prefix,
-    const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) {
+    const CopyableFunction<Result<void>(std::string_view key, std::string_view value)>& visit) {
   TRY(reopen());
   const std::unique_ptr<leveldb::Iterator> pair(database_->NewIterator(verified_reads()));
   for (pair->Seek(slice_of(prefix)); pair->Valid(); pair->Next()) {

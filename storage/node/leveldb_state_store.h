@@ -5,13 +5,13 @@
 // file is a separate copy of one group's state at one index.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/io/file.h"
 #include "storage/node/state_store.h"
 
@@ -65,8 +65,8 @@ class LevelDbStateStore final : public StateStore {
 
   Result<void> write(const std::vector<StateWrite>& batch) override;
   Result<void> scan(std::string_view prefix,
-                    const std::function<Result<void>(std::string_view key, std::string_view value)>&
-                        visit) override;
+                    const CopyableFunction<Result<void>(std::string_view key,
+                                                        std::string_view value)>& visit) override;
   Result<void> drop(std::string_view prefix) override;
 
  private:

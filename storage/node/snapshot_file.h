@@ -14,13 +14,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
@@ -97,7 +97,7 @@ class SnapshotFileWriter {
 [[nodiscard]] Result<std::vector<std::string>> list_snapshot_files(const Directory& directory);
 
 using SnapshotFileVisitor =
-    std::function<Result<void>(std::string_view key, std::string_view value)>;
+    CopyableFunction<Result<void>(std::string_view key, std::string_view value)>;
 
 // Verifies a snapshot file and calls `visit` for every pair in key order. The views are valid only
 // during the call. Chunks are verified one at a time, so after a failure some pairs may already

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
@@ -43,7 +43,7 @@ Result<void> write_again(Directory& directory) {
 }  // namespace
 
 Result<std::unique_ptr<SnapshotFileSource>> SnapshotFileSource::open_newest(
-    Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
+    Directory& directory, GroupIncarnation incarnation, const CopyableFunction<void()>& begin,
     const SnapshotPairVisitor& visit) {
   TRY_ASSIGN(names, list_snapshot_files(directory));
   for (const std::string& name : names) {

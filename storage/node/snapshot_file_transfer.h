@@ -14,7 +14,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -22,6 +21,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
@@ -32,10 +32,10 @@ namespace lignum::storage {
 inline constexpr const char* kSnapshotFilePartName = "snapshot.part";
 
 using SnapshotPairVisitor =
-    std::function<Result<void>(std::string_view key, std::string_view value)>;
+    CopyableFunction<Result<void>(std::string_view key, std::string_view value)>;
 // Returns the log entry at an index, or nothing if the log has none. Fails if the log cannot be
 // read.
-using EntryLookup = std::function<Result<std::optional<LogId>>(Index)>;
+using EntryLookup = CopyableFunction<Result<std::optional<LogId>>(Index)>;
 
 // A verified snapshot file. It stays readable after a newer one replaces it.
 class SnapshotFileSource {
@@ -45,7 +45,7 @@ class SnapshotFileSource {
   // there is none; fails with kIo. `begin` is called before each file is tried, so that the caller
   // can discard the pairs of a previous, corrupt file.
   [[nodiscard]] static Result<std::unique_ptr<SnapshotFileSource>> open_newest(
-      Directory& directory, GroupIncarnation incarnation, const std::function<void()>& begin,
+      Directory& directory, GroupIncarnation incarnation, const CopyableFunction<void()>& begin,
       const SnapshotPairVisitor& visit);
 
   [[nodiscard]] const SnapshotFileInfo& info() const { return info_; }

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::storage {
 
@@ -37,7 +38,8 @@ class StateStore {
   // valid only during the call.
   virtual Result<void> scan(
       std::string_view prefix,
-      const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) = 0;
+      const CopyableFunction<Result<void>(std::string_view key, std::string_view value)>&
+          visit) = 0;
   // Deletes every key with `prefix`, durably.
   virtual Result<void> drop(std::string_view prefix) = 0;
 };
@@ -57,8 +59,8 @@ class MemoryStateStore final : public StateStore {
   }
 
   Result<void> scan(std::string_view prefix,
-                    const std::function<Result<void>(std::string_view key, std::string_view value)>&
-                        visit) override {
+                    const CopyableFunction<Result<void>(std::string_view key,
+                                                        std::string_view value)>& visit) override {
     for (auto pair = pairs_.lower_bound(prefix);
          pair != pairs_.end() && pair->first.starts_with(prefix); ++pair) {
       TRY(visit(pair->first, pair->second));

@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <expected>
 #include <filesystem>
-#include <functional>
 #include <random>
 #include <string>
 #include <string_view>
@@ -21,6 +20,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/io/background_io.h"
@@ -106,7 +106,7 @@ Result<void> DirectoryStore::check_root() const {
 
 Result<void> DirectoryStore::for_each_name(
     std::string_view directory_path,
-    const std::function<Result<void>(const std::string&)>& visit) const {
+    const CopyableFunction<Result<void>(const std::string&)>& visit) const {
   TRY(check_root());
   const std::string path = fmt::format("{}/{}", root_, directory_path);
   std::error_code error;

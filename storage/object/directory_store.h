@@ -4,7 +4,6 @@
 // system. open_store() creates one for a path or a file:// URL.
 
 #include <cstddef>
-#include <functional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
@@ -42,7 +42,7 @@ class DirectoryStore final : public ObjectStore {
   // These two list a directory, including names with a dot. Only names_in() sorts them.
   [[nodiscard]] Result<void> for_each_name(
       std::string_view directory_path,
-      const std::function<Result<void>(const std::string&)>& visit) const;
+      const CopyableFunction<Result<void>(const std::string&)>& visit) const;
   [[nodiscard]] Result<std::vector<std::string>> names_in(std::string_view directory_path) const;
   // Removes the temporary files of writers that were killed long ago.
   void remove_stale_temp_files(const std::string& directory_path, WallTime now);

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,6 +14,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 
@@ -61,7 +61,7 @@ class ObjectStore {
   [[nodiscard]] virtual Result<StoredObjects> list(std::string_view directory) = 0;
   // Passes each object of list() to `visit`, in any order, if possible without holding all of them
   // in memory. After an error, only some have been passed. `visit` must not use the store.
-  using Visitor = std::function<void(const std::string& name, const StoredObject&)>;
+  using Visitor = CopyableFunction<void(const std::string& name, const StoredObject&)>;
   [[nodiscard]] virtual Result<void> scan(std::string_view directory, const Visitor& visit) {
     TRY_ASSIGN(objects, list(directory));
     for (const auto& [name, object] : objects) visit(name, object);
@@ -107,7 +107,7 @@ class ObjectStore {
   // none. Fails if one that may be intact cannot be read.
   using OldVersion = Result<std::optional<std::vector<std::byte>>>;
   [[nodiscard]] virtual OldVersion get_old_version(
-      const std::string& /*name*/, const std::function<bool(Bytes)>& /*is_intact*/) {
+      const std::string& /*name*/, const CopyableFunction<bool(Bytes)>& /*is_intact*/) {
     return std::nullopt;
   }
 
@@ -115,7 +115,7 @@ class ObjectStore {
   // error no more calls begin, and it is returned. A remote store makes up to 16 calls at once, on
   // threads of its own, and gives each thread its own connection. So `work` must be thread-safe,
   // and use only the store that it is given.
-  using Work = std::function<Result<void>(ObjectStore&, std::size_t)>;
+  using Work = CopyableFunction<Result<void>(ObjectStore&, std::size_t)>;
   [[nodiscard]] virtual Result<void> for_each(std::size_t count, const Work& work) {
     for (std::size_t i = 0; i < count; ++i) TRY(work(*this, i));
     return {};
@@ -129,7 +129,7 @@ class ObjectStore {
     static_cast<void>(opened->include_old_versions());
     return (others_[url] = std::move(opened)).get();
   }
-  std::function<Result<std::shared_ptr<ObjectStore>>(const std::string&)> open_other =
+  CopyableFunction<Result<std::shared_ptr<ObjectStore>>(const std::string&)> open_other =
       [](const std::string&) { return fail(Errc::kNotFound, "there is no such location"); };
 
  private:

@@ -4,11 +4,11 @@
 // role. docs/operating/backup.md describes the variables, which are those of the AWS SDKs.
 
 #include <atomic>
-#include <functional>
 #include <optional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::storage {
@@ -25,7 +25,7 @@ struct S3Credentials {
 
 struct RoleOptions {
   // Returns the value of a variable such as AWS_ROLE_ARN, or an empty string.
-  std::function<std::string(const char*)> variable;
+  CopyableFunction<std::string(const char*)> variable;
   // As in S3Options.
   std::string region;
   std::string authorities;

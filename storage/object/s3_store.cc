@@ -30,6 +30,7 @@
 #include <fmt/format.h>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
@@ -257,7 +258,7 @@ class S3Store final : public ObjectStore {
   Result<void> lock(const std::string& name, WallTime until) override;
   Result<void> include_old_versions() override;
   OldVersion get_old_version(const std::string& name,
-                             const std::function<bool(Bytes)>& is_intact) override;
+                             const CopyableFunction<bool(Bytes)>& is_intact) override;
   Result<void> for_each(std::size_t count, const Work& work) override;
 
  private:
@@ -290,7 +291,7 @@ class S3Store final : public ObjectStore {
   // Calls `visit` with each element of the pages that list a directory.
   [[nodiscard]] Result<void> walk(
       const S3Listing& listing, const std::string& prefix,
-      const std::function<Result<void>(const std::string&, const Xml&)>& visit);
+      const CopyableFunction<Result<void>(const std::string&, const Xml&)>& visit);
   // Reads an element of a listing.
   [[nodiscard]] Result<StoredObject> listed_object(const Xml& element) const;
   // Passes each object or version in `directory` to `visit`.
@@ -512,7 +513,7 @@ Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
 
 Result<void> S3Store::walk(
     const S3Listing& listing, const std::string& prefix,
-    const std::function<Result<void>(const std::string&, const Xml&)>& visit) {
+    const CopyableFunction<Result<void>(const std::string&, const Xml&)>& visit) {
   const std::string first = listing.query(prefix, Xml());
   std::string query = first;
   while (true) {
@@ -721,7 +722,7 @@ Result<void> S3Store::include_old_versions() {
 }
 
 S3Store::OldVersion S3Store::get_old_version(const std::string& name,
-                                             const std::function<bool(Bytes)>& is_intact) {
+                                             const CopyableFunction<bool(Bytes)>& is_intact) {
   if (!old_versions_) return std::nullopt;
   const std::string key = options_.prefix + name;
   std::vector<std::string> ids;

@@ -4,11 +4,11 @@
 // open_store() creates one for an s3:// URL.
 
 #include <atomic>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/object/object_store.h"
 #include "storage/object/s3_credentials.h"
 
@@ -25,7 +25,7 @@ struct S3Options {
   std::string region;
   // Called for the first request, before the last result expires, and if the store refuses it. Must
   // be thread-safe. Fails as fetch_role_credentials() does.
-  std::function<Result<S3Credentials>()> credentials;
+  CopyableFunction<Result<S3Credentials>()> credentials;
   // A PEM file with the trusted CA certificates. Empty: libcurl's default, if it has one.
   std::string authorities;
 };

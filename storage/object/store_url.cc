@@ -8,7 +8,6 @@
 #include <expected>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <initializer_list>
 #include <map>
 #include <memory>
@@ -20,6 +19,7 @@
 
 #include <fmt/format.h>
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/object/ca_bundle.h"
 #include "storage/object/directory_store.h"
 #include "storage/object/object_store.h"
@@ -128,7 +128,7 @@ Result<void> add_server(S3Options& options, Variables& file) {
 }
 
 // `get` returns a variable. All three parts of a key come from the same source.
-std::optional<S3Credentials> access_key_in(const std::function<std::string(const char*)>& get) {
+std::optional<S3Credentials> access_key_in(const CopyableFunction<std::string(const char*)>& get) {
   const S3Credentials key{.key_id = get("AWS_ACCESS_KEY_ID"),
                           .secret = get("AWS_SECRET_ACCESS_KEY"),
                           .session_token = get("AWS_SESSION_TOKEN")};

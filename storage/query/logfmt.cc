@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "storage/parse/line_format.h"
 #include "storage/parse/line_parser.h"
@@ -82,7 +82,7 @@ std::string_view uncolored(std::string_view message, std::string& buffer) {
 }  // namespace
 
 bool any_logfmt_pair(std::string_view message,
-                     const std::function<bool(const LogfmtPair&)>& accept) {
+                     const CopyableFunction<bool(const LogfmtPair&)>& accept) {
   if (message.starts_with('{') || !message.contains('=')) return false;
   std::string buffer;
   return any_plain_pair(uncolored(message, buffer), accept);

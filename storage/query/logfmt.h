@@ -8,9 +8,9 @@
 // One that begins with `name=`, but not `name==`, is a pair whose value is the rest of the token.
 // One that begins with a quote is text up to the next unescaped quote, if there is one.
 
-#include <functional>
 #include <string_view>
 
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 
 namespace lignum::query {
@@ -33,7 +33,7 @@ struct LogfmtPair {
 // Calls `accept` for the pairs from left to right until it returns true, and returns whether it
 // did. Any text is accepted, in linear time. Pure.
 bool any_logfmt_pair(std::string_view message,
-                     const std::function<bool(const LogfmtPair&)>& accept);
+                     const CopyableFunction<bool(const LogfmtPair&)>& accept);
 
 // True if any_logfmt_pair() covers every token of a line without colors.
 [[nodiscard]] bool has_only_pairs(std::string_view line);

@@ -5,7 +5,6 @@
 // describes the rules from the user's side.
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/condition.h"
 #include "storage/query/secret_scanner.h"
 
@@ -44,7 +44,7 @@ class Mask final : private SecretSelector {
   // result is not completely masked and must be discarded. `pattern` is null if only memory is
   // needed.
   using Check =
-      std::function<bool(const re2::RE2* pattern, std::size_t text_bytes, std::size_t memory)>;
+      CopyableFunction<bool(const re2::RE2* pattern, std::size_t text_bytes, std::size_t memory)>;
   // So many passes over a text cost about as much as any pattern that matches at each of its bytes.
   static constexpr std::size_t kRescansMax = 100;
   // Returns a copy for patterns or texts that are not trusted. A pattern such as a.*b|a reads the

@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string_view>
 #include <utility>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/yield_point.h"
 
 namespace lignum::query {
@@ -43,7 +43,7 @@ bool run_regex(const re2::RE2& pattern, std::string_view text, RegexScope scope)
 
 }  // namespace
 
-MatchGuard::MatchGuard(std::function<Result<void>()> check) : check_(std::move(check)) {
+MatchGuard::MatchGuard(CopyableFunction<Result<void>()> check) : check_(std::move(check)) {
   CHECK(thread_guard() == nullptr);
   thread_guard() = this;
 }

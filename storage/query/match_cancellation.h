@@ -11,10 +11,10 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace re2 {
 class RE2;
@@ -46,7 +46,7 @@ class MatchGuard {
   };
 
   // `check` returns an error to stop the matching. It must not evaluate a query itself.
-  explicit MatchGuard(std::function<Result<void>()> check);
+  explicit MatchGuard(CopyableFunction<Result<void>()> check);
   ~MatchGuard();
   MatchGuard(const MatchGuard&) = delete;
   MatchGuard& operator=(const MatchGuard&) = delete;
@@ -66,7 +66,7 @@ class MatchGuard {
   bool reject(std::uint64_t steps_per_byte, std::size_t text_bytes);
 
  private:
-  const std::function<Result<void>()> check_;
+  const CopyableFunction<Result<void>()> check_;
   Result<void> status_;
   std::uint64_t work_ = 0;
   std::uint64_t check_at_ = kWorkPerCheck;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <forward_list>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -11,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/payload.h"
 #include "storage/format/decoded_record.h"
@@ -46,7 +46,7 @@ bool may_be_document(std::string_view text) {
 }
 
 // A predicate on values. Called for each value in turn until it returns true.
-using ValueMatcher = std::function<bool(std::string_view value)>;
+using ValueMatcher = CopyableFunction<bool(std::string_view value)>;
 
 // `name` begins with kLabelPrefix.
 bool label_holds(const ReadRecord& record, std::string_view name, const ValueMatcher& matcher) {

@@ -5,13 +5,13 @@
 // Used by searches and counts, and to build search indexes.
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/condition.h"
 
@@ -43,7 +43,7 @@ namespace lignum::query {
 
 // Calls `visit` for every text of the record that a query can see, with the name that stands for
 // it. The whole value has the name "msg". The views are valid during the call.
-using ValueVisitor = std::function<void(std::string_view name, std::string_view value)>;
+using ValueVisitor = CopyableFunction<void(std::string_view name, std::string_view value)>;
 void each_value(const ReadRecord& record, const ValueVisitor& visit);
 // Like each_value(), but as a user interface lists fields: an object or an array is replaced by the
 // scalars in it, and the key and the message itself are left out.
@@ -62,7 +62,7 @@ void each_json_scalar(std::string_view text, const ValueVisitor& visit);
 // returns whether it did. An empty path refers to the elements of an array. Other text has no
 // values.
 bool any_json_value(std::string_view text, std::string_view path,
-                    const std::function<bool(std::string_view value)>& accept);
+                    const CopyableFunction<bool(std::string_view value)>& accept);
 // True if each_value() reports exactly the values
 // that the name refers to in a query, and these values alone decide whether a record that has one
 // matches. False for the message, for the empty name, for names that end with a dot, for _stream,

@@ -4,12 +4,12 @@
 // `logctl follow`, the syslog input and the HTTP header X-Lignum-Stream. The functions are pure.
 
 #include <cstddef>
-#include <functional>
 #include <initializer_list>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum {
 
@@ -28,7 +28,7 @@ inline constexpr std::size_t kPlaceholderValueBytesMax = 63;
     std::string_view text, std::initializer_list<std::string_view> placeholders);
 
 // Returns the value of a placeholder, or an empty string if it has none.
-using PlaceholderValues = std::function<std::string(std::string_view name)>;
+using PlaceholderValues = CopyableFunction<std::string(std::string_view name)>;
 
 // Replaces the placeholders of a text that has passed check_stream_template(). The values may be
 // untrusted: they pass through sanitize_stream_name(), and lose leading '.', '_' and '-', so that

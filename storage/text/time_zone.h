@@ -7,11 +7,11 @@
 // multiples of 24 hours are local midnights. Both must be within a quarter of the range of
 // WallTime.
 
-#include <functional>
 #include <string_view>
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum {
@@ -35,11 +35,11 @@ class TimeZone {
   [[nodiscard]] WallTime transition_between(WallTime before, WallTime after) const;
 
  private:
-  explicit TimeZone(std::function<Duration(WallTime)> offset_at)
+  explicit TimeZone(CopyableFunction<Duration(WallTime)> offset_at)
       : offset_at_(std::move(offset_at)) {}
   [[nodiscard]] static TimeZone fixed(Duration offset);
 
-  std::function<Duration(WallTime)> offset_at_;
+  CopyableFunction<Duration(WallTime)> offset_at_;
 };
 
 // Like parse_time() of units.h, but times without a zone of their own are in `zone`.

@@ -9,9 +9,8 @@
 // consequence for the next startup. The LevelDB database is checked only as a unit. Uses one thread
 // and holds one file in memory at a time.
 
-#include <functional>
-
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/io/file.h"
 #include "storage/verify/verify_report.h"
 
@@ -22,7 +21,7 @@ struct VerifierOptions {
   bool take_lock = true;
   // Checks the directory of the state database without changing it. Any error other than kCorrupt
   // means that it could not be checked. If not set, the database is not checked.
-  std::function<Result<void>(Directory& state)> check_database;
+  CopyableFunction<Result<void>(Directory& state)> check_database;
 };
 
 // Checks the directory and reports the results to `visitor`. Corruption is a finding, not an error.

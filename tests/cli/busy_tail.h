@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -16,6 +15,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "tests/cli/fake_client.h"
@@ -27,7 +27,7 @@ using TailScript = std::vector<std::optional<std::string>>;
 
 class BusyTail final : public Tail {
  public:
-  using Filter = std::function<bool(const ReadRecord&)>;
+  using Filter = CopyableFunction<bool(const ReadRecord&)>;
   BusyTail(TailScript script, std::uint64_t from, Filter filter = {})
       : script_(std::move(script)), offset_(from), filter_(std::move(filter)) {}
 

@@ -19,6 +19,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
@@ -40,16 +41,16 @@ class FakeClient : public Client {
   };
 
   // If this returns an error, append number `append` (counted from 0) completes with that error.
-  std::function<std::optional<Error>(std::uint64_t append)> outcome;
+  CopyableFunction<std::optional<Error>(std::uint64_t append)> outcome;
   // If true, append() completes at the next flush() instead of before it returns.
   bool replies_at_flush = false;
   // If this returns an error, append() and append_expecting() return it immediately.
-  std::function<std::optional<Error>(const Record&)> refusal;
+  CopyableFunction<std::optional<Error>(const Record&)> refusal;
   // A tail reports `gaps` before its records, and `stalled` when it becomes idle.
   std::vector<Gap> gaps;
   std::optional<Error> stalled;
   // If this returns an error for one of its records, erase() fails with it.
-  std::function<std::optional<Error>(std::string_view stream, Offset)> erase_error;
+  CopyableFunction<std::optional<Error>(std::string_view stream, Offset)> erase_error;
   Balance balance_state;
   NodeStat node;
   // The HOST:PORT of `node`.
@@ -149,7 +150,7 @@ class FakeClient : public Client {
   };
   void tell(Notification next);
   std::deque<Notification> notifications_;
-  std::deque<std::function<void()>> replies_;
+  std::deque<CopyableFunction<void()>> replies_;
   bool telling_ = false;
   std::uint64_t appends_ = 0;
   WallTime now_ = wall_time(1'700'000'000'000'000);

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <filesystem>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -14,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "tests/conformance/datadriven.h"
 #include "tests/conformance/expected_differences.h"
 #include "tests/conformance/golden.h"
@@ -92,7 +92,7 @@ class OracleScripts : public ::testing::Test {
 
 // Runs a script to its end, or up to `end`, and calls `after` after each directive.
 void replay(const Script& script, std::size_t end, world::RaftScript& world,
-            const std::function<void(std::size_t)>& after) {
+            const CopyableFunction<void(std::size_t)>& after) {
   for (std::size_t number = 0; number < end; ++number) {
     EXPECT_EQ(script.blocks[number].command, script.golden[number].command);
     world.run(script.blocks[number]);

@@ -5,7 +5,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -21,6 +20,7 @@
 #include "net/wire/server_session.h"
 #include "net/wire/session.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -48,8 +48,8 @@ struct Node {
   net::TlsClient client{*keys};
   Guard guard;
   net::RpcSession::Shared shared{net::ServerSession::Options(), guard};
-  net::SessionFactory sessions = server.sessions(
-      [this](const net::ConnectionInfo& facts, std::move_only_function<void()> wake) {
+  net::SessionFactory sessions =
+      server.sessions([this](const net::ConnectionInfo& facts, MoveOnlyFunction<void()> wake) {
         return std::make_unique<net::RpcSession>(shared, facts, std::move(wake));
       });
 };

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <functional>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "net/client/connection_core.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -30,11 +30,11 @@ ClientSimulation::ClientSimulation(std::uint64_t seed, SimFaults world_faults)
              .backoff = {.first = 5 * kMillisecond, .most = 50 * kMillisecond},
              .seed = seed}) {}
 
-void ClientSimulation::at(MonotonicTime when, std::function<void()> what) {
+void ClientSimulation::at(MonotonicTime when, CopyableFunction<void()> what) {
   events_.emplace(std::pair(std::max(when, now_), next_event_++), std::move(what));
 }
 
-bool ClientSimulation::run(const std::function<bool()>& done, MonotonicTime limit) {
+bool ClientSimulation::run(const CopyableFunction<bool()>& done, MonotonicTime limit) {
   pump();
   while (!done()) {
     const MonotonicTime event =

@@ -4,7 +4,6 @@
 // seed, in virtual time.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <random>
 #include <utility>
@@ -13,6 +12,7 @@
 #include "net/client/client_core.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -43,14 +43,16 @@ class ClientSimulation {
   [[nodiscard]] MonotonicTime now() const { return now_; }
   void call(Call call) { core_.call(std::move(call), now_); }
   // Called after every event. May make calls, and returns the time at which it must be called next.
-  std::function<MonotonicTime()> client_turn = [] { return MonotonicTime::max(); };
-  void at(MonotonicTime when, std::function<void()> what);
+  CopyableFunction<MonotonicTime()> client_turn = [] { return MonotonicTime::max(); };
+  void at(MonotonicTime when, CopyableFunction<void()> what);
   // Returns true for requests to drop. The node stays silent, but the connection stays open.
-  std::function<bool(const wire::Request&)> swallows = [](const wire::Request&) { return false; };
+  CopyableFunction<bool(const wire::Request&)> swallows = [](const wire::Request&) {
+    return false;
+  };
   // Retries the parked reads.
   void cluster_changed();
   // Runs until `done` holds. Returns false if virtual time reaches `limit` first.
-  bool run(const std::function<bool()>& done, MonotonicTime limit);
+  bool run(const CopyableFunction<bool()>& done, MonotonicTime limit);
   std::uint64_t draw(std::uint64_t below) { return random_() % below; }
   Duration draw_duration(Duration below) {
     return Duration(static_cast<std::int64_t>(draw(static_cast<std::uint64_t>(to_micros(below)))));
@@ -90,7 +92,7 @@ class ClientSimulation {
   ClientCore core_;
   MonotonicTime client_wakeup_;
   std::uint64_t next_event_ = 0;
-  std::map<std::pair<MonotonicTime, std::uint64_t>, std::function<void()>> events_;
+  std::map<std::pair<MonotonicTime, std::uint64_t>, CopyableFunction<void()>> events_;
   std::map<ClientCore::ConnectionId, Link> links_;
   std::vector<Parked> parked_;
 };

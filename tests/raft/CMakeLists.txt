@@ -5,6 +5,7 @@ lignum_test_sources(raft_tests
 lignum_test_sources(raft_tests LABELS stress
   SOURCES
     base/fatal_message_test.cc
+    base/function_test.cc
     base/random_test.cc
     cluster_random_test.cc
     config_history_test.cc

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -19,6 +18,7 @@
 #include <vector>
 
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
@@ -244,7 +244,7 @@ void ModelCluster::send(Node& from, Message message) {
   network_.push_back(std::move(message));
 }
 
-void ModelCluster::connect(std::function<bool(const ReplicaId&, const ReplicaId&)> link) {
+void ModelCluster::connect(CopyableFunction<bool(const ReplicaId&, const ReplicaId&)> link) {
   link_ = std::move(link);
   network_.clear();
 }

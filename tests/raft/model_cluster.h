@@ -10,13 +10,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -54,7 +54,7 @@ class ModelCluster {
   void act(Scope scope = Scope::kAllEvents);
   // From now on, delivers only messages for which `link(from, to)` is true. Drops the messages in
   // flight.
-  void connect(std::function<bool(const ReplicaId& from, const ReplicaId& to)> link);
+  void connect(CopyableFunction<bool(const ReplicaId& from, const ReplicaId& to)> link);
   // Ticks every replica once, then runs `rounds` rounds of deliveries and flushes.
   void pass_tick(int rounds);
   // Restores the network and runs until a leader has committed an entry of its term and every
@@ -127,7 +127,7 @@ class ModelCluster {
   Membership first_;
   std::map<ReplicaId, Node> nodes_;
   std::deque<Message> network_;
-  std::function<bool(const ReplicaId& from, const ReplicaId& to)> link_;
+  CopyableFunction<bool(const ReplicaId& from, const ReplicaId& to)> link_;
   // The committed log: element i is the ID of entry i + 1.
   std::vector<LogId> canon_;
   std::map<Term, ReplicaId> leaders_;

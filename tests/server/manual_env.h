@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +21,7 @@
 
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 
@@ -41,7 +41,7 @@ class ManualWorld {
   void advance(Duration duration);
 
   // Sets the sink for messages to other nodes. Without one they are dropped.
-  void on_send(std::function<void(net::PeerMessage)> send) { send_ = std::move(send); }
+  void on_send(CopyableFunction<void(net::PeerMessage)> send) { send_ = std::move(send); }
   // True when run() would do something.
   [[nodiscard]] bool busy() const {
     return !dead && (!tasks_.empty() || (!flushes_.empty() && !flushes_held_) ||
@@ -94,7 +94,7 @@ class ManualWorld {
   bool flushes_held_ = false;
   std::map<Pool, Duration> takes_;
   bool reads_refused_ = false;
-  std::function<void(net::PeerMessage)> send_;
+  CopyableFunction<void(net::PeerMessage)> send_;
 };
 
 class ManualEnv final : public Env {
@@ -124,7 +124,7 @@ class ManualEnv final : public Env {
     }
   }
   void wake_at(MonotonicTime monotonic) override { wake_ = monotonic; }
-  void on_wake(std::function<void()> callback) override { on_wake_ = std::move(callback); }
+  void on_wake(CopyableFunction<void()> callback) override { on_wake_ = std::move(callback); }
   void send(net::PeerMessage message) override {
     if (world_.send_) world_.send_(std::move(message));
   }
@@ -147,7 +147,7 @@ class ManualEnv final : public Env {
   friend class ManualWorld;
   ManualWorld& world_;
   std::optional<MonotonicTime> wake_;
-  std::function<void()> on_wake_;
+  CopyableFunction<void()> on_wake_;
   std::string sliced_for_;
 };
 

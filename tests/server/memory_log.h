@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -17,6 +16,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -80,7 +80,7 @@ class MemoryLog final : public storage::Log {
   [[nodiscard]] const std::optional<Error>& prepare_error() const override { return none_; }
   [[nodiscard]] std::uint64_t preparation_steps() const override { return 0; }
   void retry_preparation() override {}
-  void on_preparation(std::function<void()> /*changed*/) override {}
+  void on_preparation(CopyableFunction<void()> /*changed*/) override {}
   [[nodiscard]] Result<void> truncate_after(Index last_kept) override {
     entries_.resize(last_kept.value());
     return {};

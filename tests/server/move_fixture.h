@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -42,7 +42,7 @@ class InternalClients {
   }
 
   // Requests for which this is true fail.
-  std::function<bool(const wire::Request&)> loses = [](const wire::Request&) { return false; };
+  CopyableFunction<bool(const wire::Request&)> loses = [](const wire::Request&) { return false; };
 
   void advance(Duration duration) {
     for (const MonotonicTime end = cluster_.now() + duration; cluster_.now() < end;) {

@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -26,6 +25,7 @@
 #include "net/peer/peer_message.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -120,7 +120,7 @@ class SimCluster {
   };
   void set_link_conditions(const NetworkFaults& link_conditions) { weather_ = link_conditions; }
   // `look` sees and may modify every message on delivery. Returning false drops the message.
-  void on_deliver(std::function<bool(net::PeerMessage&)> look) { look_ = std::move(look); }
+  void on_deliver(CopyableFunction<bool(net::PeerMessage&)> look) { look_ = std::move(look); }
 
   // From now on, calls GroupHost::on_tick() of every node once a second, as logd does. Until then
   // no node renews its lease or judges its fitness.
@@ -354,7 +354,7 @@ class SimCluster {
   bool alike_ = false;
   NetworkFaults weather_;
   Random random_{1, "weather"};
-  std::function<bool(net::PeerMessage&)> look_;
+  CopyableFunction<bool(net::PeerMessage&)> look_;
 };
 
 }  // namespace lignum::server::testing

@@ -3,10 +3,10 @@
 // Enumerates the post-crash disk states for the crash tests of small files.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 
 #include "jepsen/sim/env/sim_disk.h"
+#include "raft/base/function.h"
 
 namespace lignum {
 
@@ -14,7 +14,7 @@ namespace lignum {
 // kept, only data or only directory entries, and random mixtures with a torn sector.
 inline void for_each_crash_image(
     const jepsen::SimDisk& disk,
-    const std::function<void(std::unique_ptr<jepsen::SimDisk> after)>& check) {
+    const CopyableFunction<void(std::unique_ptr<jepsen::SimDisk> after)>& check) {
   using jepsen::Survival;
   for (const Survival data : {Survival::kNone, Survival::kAll}) {
     for (const Survival names : {Survival::kNone, Survival::kAll}) {

@@ -9,12 +9,12 @@
 
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/membership.h"
@@ -45,7 +45,7 @@ struct Ready {
 
 class RaftHost {
  public:
-  using Notes = std::function<void(std::string)>;
+  using Notes = CopyableFunction<void(std::string)>;
 
   // Starts a core on `disk`, with entries up to `commit` already applied.
   RaftHost(const HostSettings& settings, ReplicaLog disk, Index commit, Notes notes);

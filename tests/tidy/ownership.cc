@@ -51,7 +51,7 @@ Findings check_primitives(const Tree& tree) {
   const Names words = {"std::from_chars", "ParseFromArray",     "curl_easy_init",
                        "std::thread",     "std::jthread",       "log.find_time",
                        "log().find_time", "log.append_time_at", "log().append_time_at",
-                       "local_start"};
+                       "local_start",     "std::function",      "std::move_only_function"};
   std::map<NamePair, Finding> found;
   for (const auto& [path, text] : tree.files()) {
     for (const std::string_view word : words) {

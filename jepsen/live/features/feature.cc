@@ -7,7 +7,6 @@
 #include <array>
 #include <chrono>
 #include <filesystem>
-#include <functional>
 #include <span>
 #include <string>
 #include <system_error>
@@ -20,6 +19,7 @@
 #include "jepsen/live/recorder.h"
 #include "jepsen/live/timeline.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::jepsen::live {
 
@@ -141,7 +141,7 @@ void FeatureRunner::save(const std::filesystem::path& directory) const {
                         copy_options::recursive | copy_options::overwrite_existing, ignored);
 }
 
-bool eventually(std::chrono::milliseconds timeout, const std::function<bool()>& condition) {
+bool eventually(std::chrono::milliseconds timeout, const CopyableFunction<bool()>& condition) {
   constexpr std::chrono::milliseconds kPause{250};
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   StopSignal never;

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -22,6 +21,7 @@
 #include "jepsen/live/timeline.h"
 #include "jepsen/live/workload.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 
 namespace lignum::jepsen::live {
 
@@ -110,6 +110,6 @@ class FeatureRunner {
 
 // Polls `condition`. Returns false if it does not hold in an attempt that began after `timeout`.
 [[nodiscard]] bool eventually(std::chrono::milliseconds timeout,
-                              const std::function<bool()>& condition);
+                              const CopyableFunction<bool()>& condition);
 
 }  // namespace lignum::jepsen::live

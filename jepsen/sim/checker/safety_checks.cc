@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -17,6 +16,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "raft/debug_format.h"
@@ -419,7 +419,7 @@ void SafetyChecks::probe_commit(SimNode& node, const server::Replica& replica) {
 }
 
 bool SafetyChecks::held_by_successors(GroupId group, LogId applied,
-                                      const std::function<bool(const ReplicaId&)>& holds) {
+                                      const CopyableFunction<bool(const ReplicaId&)>& holds) {
   return std::ranges::any_of(nodes_, [&](SimNode* each) {
     const server::Replica* const replica = find_replica(*each, group);
     if (replica == nullptr) return false;

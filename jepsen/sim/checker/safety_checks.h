@@ -10,7 +10,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -25,6 +24,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "net/peer/peer_message.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -164,7 +164,7 @@ class SafetyChecks {
   // membership, which a node that was down may not know: its log may end in a joint membership, or
   // before the group moved to other nodes.
   [[nodiscard]] bool held_by_successors(GroupId group, LogId applied,
-                                        const std::function<bool(const ReplicaId&)>& holds);
+                                        const CopyableFunction<bool(const ReplicaId&)>& holds);
   void probe_commit(SimNode& node, const server::Replica& replica);
   // Returns the member's disk as a power cut would leave it, or has left it. Null if the member
   // never existed.

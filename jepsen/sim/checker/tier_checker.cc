@@ -19,6 +19,7 @@
 #include "net/proto/parse_proto.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
 #include "server/state/shard/shard_state.h"
@@ -34,7 +35,7 @@ namespace {
 // is `wanted`.
 Result<void> read_listed_batches(net::BackupRepository& repository, GroupId group,
                                  const schema::BundleRecord& record,
-                                 const std::function<bool(const schema::BundleShard&)>& wanted,
+                                 const CopyableFunction<bool(const schema::BundleShard&)>& wanted,
                                  std::vector<Entry>& out) {
   if (!record.has_object() || std::ranges::none_of(record.shards(), wanted)) return {};
   if (net::is_sublist(record)) {

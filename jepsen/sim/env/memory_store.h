@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/object/object_store.h"
@@ -40,11 +40,11 @@ class MemoryStore final : public storage::ObjectStore {
   enum class Fault : std::uint8_t { kNone, kFails, kReplyIsLost, kRefused, kCorruptReply };
   // If set, chooses the fault for each call. It is called at the start of the call, with the name
   // of the object or directory, and may use the store.
-  std::function<Fault(Call, const std::string&)> fault;
+  CopyableFunction<Fault(Call, const std::string&)> fault;
   // If set, is told of each object that put() has written or erase() has removed, and of each call
   // of remove(), before its fault is chosen.
   enum class Event : std::uint8_t { kWritten, kRemoveRequested, kRemoved };
-  std::function<void(Event, const std::string&)> observer;
+  CopyableFunction<void(Event, const std::string&)> observer;
 
   // Removes an object without a fault.
   void erase(const std::string& name) {

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -30,6 +29,7 @@
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -79,7 +79,7 @@ void SimClient::call(net::Call call) {
 }
 
 void SimClient::create_stream(wire::CreateStreamRequest request, Duration timeout,
-                              std::function<void(StreamId)> created) {
+                              CopyableFunction<void(StreamId)> created) {
   net::Call create;
   *create.request.mutable_create_stream() = std::move(request);
   create.deadline = world_.now() + timeout;
@@ -108,7 +108,7 @@ Result<void> SimClient::append_expecting(std::string_view stream, ShardNumber sh
   return {};
 }
 
-void SimClient::open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
+void SimClient::open_tail(const TailOptions& options, CopyableFunction<void(SimTail&)> on_update,
                           TailRoute route) {
   SimTail& tail = tails_.emplace_back(
       ++last_tail_,

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -30,6 +29,7 @@
 #include "net/wire/call.h"
 #include "net/wire/message_framing.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -47,7 +47,7 @@ struct SimClientOptions {
   net::ProducerSettings producer;
   // Called when a node has acknowledged a batch, before the outcomes of its appends are reported.
   // Must be set.
-  std::function<void()> on_acknowledged;
+  CopyableFunction<void()> on_acknowledged;
 };
 
 // The nodes that a tail reads from.
@@ -69,7 +69,7 @@ class SimTail {
   const TailRoute route;
   net::TailReader reader;
   // Called when the tail may have new items, which the callback reads with reader.next().
-  std::function<void(SimTail&)> on_update;
+  CopyableFunction<void(SimTail&)> on_update;
   // The caller of open_tail() sets this to close the tail. The client deletes the tail when it next
   // runs.
   bool closed = false;
@@ -95,7 +95,7 @@ class SimClient final : public StreamHandler {
   void call(net::Call call);
   // Creates a stream, and passes its ID to `created`. A failure is not reported.
   void create_stream(wire::CreateStreamRequest request, Duration timeout,
-                     std::function<void(StreamId)> created);
+                     CopyableFunction<void(StreamId)> created);
   // Queues a record. If net::Producer::append() refuses the record, returns that error; otherwise
   // calls `done` later with the outcome.
   Result<void> append(std::string_view stream, const Record& record, Client::AppendCallback done);
@@ -103,7 +103,7 @@ class SimClient final : public StreamHandler {
   Result<void> append_expecting(std::string_view stream, ShardNumber shard, Offset expected,
                                 const std::vector<Record>& records, Client::AppendCallback done);
   // Opens a tail, which the client owns and passes to `on_update` (see SimTail).
-  void open_tail(const TailOptions& options, std::function<void(SimTail&)> on_update,
+  void open_tail(const TailOptions& options, CopyableFunction<void(SimTail&)> on_update,
                  TailRoute route = TailRoute::kLeaders);
   // The size of the records whose appends have not completed yet.
   [[nodiscard]] std::size_t buffered_bytes() const { return producer_.buffered_bytes(); }

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -16,6 +15,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -144,7 +144,7 @@ void SimEnv::run(server::Pool pool, server::Work work, server::WorkDone done) {
   });
 }
 
-void SimEnv::on_wake(std::function<void()> callback) { timer_->callback = std::move(callback); }
+void SimEnv::on_wake(CopyableFunction<void()> callback) { timer_->callback = std::move(callback); }
 
 void SimEnv::wake_at(MonotonicTime due) {
   timer_->due = due;

@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/peer/peer_message.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -62,13 +62,13 @@ class SimThreadPools {
   // The functions of the node that the pools use.
   struct Host {
     // Runs an action on the node after a delay, unless the node has died by then.
-    std::function<void(Duration delay, EventQueue::Action action)> later;
+    CopyableFunction<void(Duration delay, EventQueue::Action action)> later;
     // Called when a write or sync of data that the node depends on has failed.
-    std::function<void(std::string what)> disk_failed;
+    CopyableFunction<void(std::string what)> disk_failed;
     // Returns how many idle jobs may run at once; at least 1.
-    std::function<std::size_t()> idle_jobs_max;
+    CopyableFunction<std::size_t()> idle_jobs_max;
     // Runs `work` while the disk space that `others` idle jobs may need is reserved.
-    std::function<Result<void>(server::Work& work, std::size_t others)> run_beside;
+    CopyableFunction<Result<void>(server::Work& work, std::size_t others)> run_beside;
   };
 
   // `node` is the node's number, and `pace` is the speed of its disk.
@@ -136,7 +136,7 @@ class SimEnv final : public server::Env {
   [[nodiscard]] server::Now now() const override;
   void post(server::Task task) override;
   void run(server::Pool pool, server::Work work, server::WorkDone done) override;
-  void on_wake(std::function<void()> callback) override;
+  void on_wake(CopyableFunction<void()> callback) override;
   void wake_at(MonotonicTime due) override;
   void send(net::PeerMessage message) override;
   void disk_failed(std::string text) override;
@@ -146,7 +146,7 @@ class SimEnv final : public server::Env {
   // The timer of on_wake() and wake_at(). It is shared with the events scheduled for it, which may
   // run after the Env is destroyed.
   struct Timer {
-    std::function<void()> callback;
+    CopyableFunction<void()> callback;
     std::optional<MonotonicTime> due;
     // An event at `due` or earlier is scheduled.
     bool armed = false;

@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 
@@ -77,7 +78,7 @@ void Trace::mix(const Event& event) {
   hash_ = mixed(hash_, event.b);
 }
 
-void Trace::note(const Event& event, const std::function<std::string()>& text) {
+void Trace::note(const Event& event, const CopyableFunction<std::string()>& text) {
   mix(event);
   if (out_ == nullptr) return;
   const Duration at = event.at.time_since_epoch();

@@ -8,13 +8,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -29,7 +29,7 @@ namespace lignum::jepsen {
 // time to the next event. Owned by a World; one thread.
 class EventQueue {
  public:
-  using Action = std::move_only_function<void()>;
+  using Action = MoveOnlyFunction<void()>;
 
   // Maximum number of queued events; exceeding it aborts the process. Reaching the limit indicates
   // a bug in which events multiply endlessly.
@@ -107,7 +107,7 @@ class Trace {
     std::uint64_t b = 0;
   };
   // Records an event. `text` describes the event and is called only if the trace has an output.
-  void note(const Event& event, const std::function<std::string()>& text);
+  void note(const Event& event, const CopyableFunction<std::string()>& text);
   // Adds the event to the hash without writing any text.
   void note(const Event& event) { mix(event); }
 

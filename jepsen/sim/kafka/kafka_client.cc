@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/kafka/protocol/codec.h"
@@ -46,7 +46,7 @@ SimKafkaClient::SimKafkaClient(World& world, SimNetwork& network, Options option
   network_.join(options_.host, *this);
 }
 
-void SimKafkaClient::repeat(Duration pause_max, std::function<void()> action) {
+void SimKafkaClient::repeat(Duration pause_max, CopyableFunction<void()> action) {
   world_.queue.after(draw_between(random_, pause_max / 4, pause_max),
                      [this, pause_max, action = std::move(action)]() mutable {
                        if (stopped_) return;

@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -18,6 +17,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/kafka/kafka_plan.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -89,7 +89,7 @@ class SimKafkaClient final : public StreamHandler {
   };
   // Receives null if the connection has ended. The request may still take effect later.
   template <class Request>
-  using Callback = std::function<void(const typename Request::Response*)>;
+  using Callback = CopyableFunction<void(const typename Request::Response*)>;
 
   // The world and the network must outlive this object.
   SimKafkaClient(World& world, SimNetwork& network, Options options);
@@ -119,7 +119,7 @@ class SimKafkaClient final : public StreamHandler {
   }
 
   // Calls `action` repeatedly, with random pauses of up to `pause_max`, until stop().
-  void repeat(Duration pause_max, std::function<void()> action);
+  void repeat(Duration pause_max, CopyableFunction<void()> action);
   // Ends the stalling of connections.
   void quiet() { options_.plan.stall_rate = 0; }
   // Simulates a restart of the process: all connections break, and no pending callback is called.
@@ -161,7 +161,7 @@ class SimKafkaClient final : public StreamHandler {
   void on_message(std::vector<std::byte> /*bytes*/) override {}
 
  private:
-  using OnBody = std::function<void(const Payload*)>;
+  using OnBody = CopyableFunction<void(const Payload*)>;
   struct Pending {
     std::int32_t correlation = 0;
     OnBody done;

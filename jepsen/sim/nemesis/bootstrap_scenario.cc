@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include "net/routing/routing_table.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
@@ -380,7 +380,7 @@ std::string BootstrapScenario::first_not_ready() {
   return {};
 }
 
-bool BootstrapScenario::run_until(Duration limit, const std::function<bool()>& done) {
+bool BootstrapScenario::run_until(Duration limit, const CopyableFunction<bool()>& done) {
   const MonotonicTime until = world_.now() + limit;
   while (!world_.violation()) {
     if (done()) return true;

@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "jepsen/sim/workload/shard_move_workload.h"
 #include "net/proto/cluster.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "server/group/host/cluster_bootstrap.h"
@@ -93,7 +93,7 @@ class BootstrapScenario final : public NodeObserver {
   [[nodiscard]] static std::string pending_catch_up(const Host& host);
   [[nodiscard]] std::string first_not_ready();
   // Runs until `done`, for at most `limit`. Returns the last result of `done`.
-  bool run_until(Duration limit, const std::function<bool()>& done);
+  bool run_until(Duration limit, const CopyableFunction<bool()>& done);
 
   World& world_;
   Random random_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -22,6 +21,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -82,7 +82,8 @@ void DataDirectoryRollback::run_for(Duration span) {
   while (!passed && !world_.violation() && world_.now() <= until) world_.queue.step();
 }
 
-bool DataDirectoryRollback::wait_for(const std::string& what, const std::function<bool()>& done) {
+bool DataDirectoryRollback::wait_for(const std::string& what,
+                                     const CopyableFunction<bool()>& done) {
   const MonotonicTime until = world_.now() + 60 * kSecond;
   while (!done() && !world_.violation() && world_.now() < until) run_for(20 * kMillisecond);
   if (world_.violation()) return false;

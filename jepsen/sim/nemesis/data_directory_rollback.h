@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -17,6 +16,7 @@
 #include "jepsen/sim/env/sim_network.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -66,7 +66,7 @@ class DataDirectoryRollback final : public NodeObserver {
   [[nodiscard]] std::unique_ptr<SimClient> new_client();
   void run_for(Duration span);
   // Runs until `done`. Reports a violation if that takes longer than a minute.
-  bool wait_for(const std::string& what, const std::function<bool()>& done);
+  bool wait_for(const std::string& what, const CopyableFunction<bool()>& done);
   bool stop_node();
   bool start_node();
   bool make_stream();

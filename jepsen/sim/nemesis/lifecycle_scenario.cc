@@ -6,7 +6,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <memory>
@@ -31,6 +30,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -201,7 +201,7 @@ void LifecycleScenario::on_refused(SimNode& node, const std::string& why) {
                  fmt::format("recovers: node {} does not start: {}", node.number(), why));
 }
 
-bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
+bool LifecycleScenario::wait_for(const CopyableFunction<std::string()>& missing) {
   // After a leader change, a backup may fail to end its pause of compactions.
   const Duration pause = uses(Change::kBackup) ? server::Compactor::kPauseMax : Duration();
   const MonotonicTime until = world_.now() + 3 * kMinute + pause;
@@ -222,7 +222,7 @@ bool LifecycleScenario::wait_for(const std::function<std::string()>& missing) {
 // ---------------------------------------------------------------- the workload
 
 void LifecycleScenario::send(net::Call call,
-                             std::function<void(const net::CallResult&)> succeeded) {
+                             CopyableFunction<void(const net::CallResult&)> succeeded) {
   call.deadline = world_.now() + 10 * kSecond;
   call.retry = net::Retry::kIdempotent;
   call.done = [succeeded = std::move(succeeded)](const net::CallResult& result) {

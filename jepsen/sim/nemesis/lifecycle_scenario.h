@@ -31,6 +31,7 @@
 #include "jepsen/sim/workload/tier_workload.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -121,8 +122,8 @@ class LifecycleScenario final : public NodeObserver {
   void draw_tiered_streams();
   void back_up();
   // Runs until `missing` returns an empty text. After a few minutes, that text is a violation.
-  bool wait_for(const std::function<std::string()>& missing);
-  void send(net::Call call, std::function<void(const net::CallResult&)> succeeded = {});
+  bool wait_for(const CopyableFunction<std::string()>& missing);
+  void send(net::Call call, CopyableFunction<void(const net::CallResult&)> succeeded = {});
   bool create(Stream& stream);
   void append(Stream& stream);
   void load(Duration duration, std::uint64_t until_percent);

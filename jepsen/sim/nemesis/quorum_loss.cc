@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -12,6 +11,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "raft/quorum_loss_recovery.h"
@@ -27,7 +27,7 @@ namespace {
 constexpr int kAttemptsMax = 4;
 constexpr std::uint64_t kRecoveryCallsMax = 60;
 
-using Work = std::function<Result<void>(server::OfflineQuorumRecovery&)>;
+using Work = CopyableFunction<Result<void>(server::OfflineQuorumRecovery&)>;
 
 class Recovery {
  public:

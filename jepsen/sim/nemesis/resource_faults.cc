@@ -1,7 +1,6 @@
 #include "jepsen/sim/nemesis/resource_faults.h"
 
 #include <cstdint>
-#include <functional>
 #include <string_view>
 #include <vector>
 
@@ -10,6 +9,7 @@
 #include "jepsen/sim/env/world.h"
 #include "jepsen/sim/nemesis/sim_nemesis.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {
@@ -50,7 +50,7 @@ Result<void> ResourceLimitedStore::write(const std::vector<storage::StateWrite>&
 
 Result<void> ResourceLimitedStore::scan(
     std::string_view prefix,
-    const std::function<Result<void>(std::string_view key, std::string_view value)>& visit) {
+    const CopyableFunction<Result<void>(std::string_view key, std::string_view value)>& visit) {
   if (!opened_) TRY(reserve_space());
   return pairs_->scan(prefix, visit);
 }

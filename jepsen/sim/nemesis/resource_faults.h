@@ -6,7 +6,6 @@
 // Neither is a disk failure. The node must refuse what it cannot do and resume by itself
 // afterwards. SimNode::disk_failed() detects a node that mistakes exhaustion for a failed disk.
 
-#include <functional>
 #include <memory>
 #include <string_view>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "jepsen/sim/env/sim_node.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/node/state_store.h"
 
 namespace lignum::jepsen {
@@ -33,8 +33,8 @@ class ResourceLimitedStore final : public storage::StateStore {
 
   Result<void> write(const std::vector<storage::StateWrite>& batch) override;
   Result<void> scan(std::string_view prefix,
-                    const std::function<Result<void>(std::string_view key, std::string_view value)>&
-                        visit) override;
+                    const CopyableFunction<Result<void>(std::string_view key,
+                                                        std::string_view value)>& visit) override;
   Result<void> drop(std::string_view prefix) override;
 
  private:

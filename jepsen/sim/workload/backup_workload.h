@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -29,6 +28,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -54,7 +54,7 @@ class BackupWorkload {
                  CompactionWorkload* compaction, TierWorkload* tier);
 
   // Checks the disk to which a complete backup was restored, given the sections that it holds.
-  using RestoreCheck = std::function<Result<void>(SimDisk&, const std::vector<ShardExtent>&)>;
+  using RestoreCheck = CopyableFunction<Result<void>(SimDisk&, const std::vector<ShardExtent>&)>;
   // For a scenario without a history, which checks the restored records itself.
   BackupWorkload(World& world, std::vector<SimNode*> nodes, RestoreCheck check, TierWorkload* tier);
 

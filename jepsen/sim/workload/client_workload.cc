@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -23,6 +22,7 @@
 #include "net/routing/hash_ring.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -313,7 +313,7 @@ void ClientWorkload::on_trimmed(ShardTarget target, Trimmed requested,
   workload_.history_.shard(target.key()).add(requested);
 }
 
-void ClientWorkload::probe_shard(ShardTarget target, const std::function<void()>& acked) {
+void ClientWorkload::probe_shard(ShardTarget target, const CopyableFunction<void()>& acked) {
   if (!client_) return;
   const Value value(client_number_, sequence_++);
   const OpenId id = open(target, {.value = value});
@@ -335,7 +335,7 @@ void ClientWorkload::probe_shard(ShardTarget target, const std::function<void()>
   }
 }
 
-void ClientWorkload::probe(const std::function<void()>& acked) {
+void ClientWorkload::probe(const CopyableFunction<void()>& acked) {
   for (const WorkloadStream& stream : workload_.streams_) {
     for (std::uint32_t shard = 0; shard < stream.shards; ++shard) {
       probe_shard({.stream = &stream, .shard = ShardNumber(shard)}, acked);

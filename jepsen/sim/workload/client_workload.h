@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +21,7 @@
 #include "net/client/client.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 
@@ -48,7 +48,7 @@ class ClientWorkload {
   void kill_client();
   // Appends once to every shard and repeats that until it is acknowledged. Calls `acked` for each
   // shard.
-  void probe(const std::function<void()>& acked);
+  void probe(const CopyableFunction<void()>& acked);
   // True if no append is pending.
   [[nodiscard]] bool idle() const { return open_.empty(); }
   // Adds all pending appends to the history with an unknown outcome.
@@ -90,7 +90,7 @@ class ClientWorkload {
   void on_tail_update(SimTail& tail);
   // Returns a checker for a tail over all streams from the beginning.
   [[nodiscard]] std::unique_ptr<TailOrderChecker> make_order_checker(std::uint32_t labels);
-  void probe_shard(ShardTarget target, const std::function<void()>& acked);
+  void probe_shard(ShardTarget target, const CopyableFunction<void()>& acked);
 
   [[nodiscard]] ShardTarget draw_shard_target();
   [[nodiscard]] Record draw_record(ShardTarget target, Value value);

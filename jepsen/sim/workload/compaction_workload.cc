@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -27,6 +26,7 @@
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -80,7 +80,7 @@ struct CompactionWorkload::TailCheck {
 };
 
 CompactionWorkload::CompactionWorkload(World& world, std::vector<SimNode*> nodes,
-                                       std::function<SimClient&()> client, bool exact_clocks)
+                                       CopyableFunction<SimClient&()> client, bool exact_clocks)
     : world_(world),
       nodes_(std::move(nodes)),
       client_(std::move(client)),

@@ -4,7 +4,6 @@
 // the rules.
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -16,6 +15,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -34,8 +34,8 @@ class CompactionWorkload {
  public:
   // The world and the nodes must outlive this object. `client` returns the client to use; a killed
   // one is replaced. `exact_clocks` is as in TableChecker::Options.
-  CompactionWorkload(World& world, std::vector<SimNode*> nodes, std::function<SimClient&()> client,
-                     bool exact_clocks);
+  CompactionWorkload(World& world, std::vector<SimNode*> nodes,
+                     CopyableFunction<SimClient&()> client, bool exact_clocks);
 
   // Runs random operations until quiet().
   void begin();
@@ -87,7 +87,7 @@ class CompactionWorkload {
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  const std::function<SimClient&()> client_;
+  const CopyableFunction<SimClient&()> client_;
   Random random_;
   const TableChecker::Options options_;
   TableChecker checker_;

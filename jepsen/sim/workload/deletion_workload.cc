@@ -4,7 +4,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <map>
 #include <optional>
@@ -25,6 +24,7 @@
 #include "net/proto/documents.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -91,7 +91,7 @@ std::map<Offset, Value> records_of(const wire::ReadReply& reply, const Payload& 
 
 }  // namespace
 
-DeletionWorkload::DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client)
+DeletionWorkload::DeletionWorkload(World& world, Kind kind, CopyableFunction<SimClient&()> client)
     : world_(world),
       kind_(kind),
       client_(std::move(client)),

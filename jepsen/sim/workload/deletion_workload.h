@@ -4,7 +4,6 @@
 // erasing.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -17,6 +16,7 @@
 #include "jepsen/sim/env/world.h"
 #include "net/client/client.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -51,7 +51,7 @@ class DeletionWorkload {
   enum class Kind : std::uint8_t { kRecreated, kRetained, kErased, kUndone, kExpired };
   // The world must outlive this object. `client` returns the client to use. It is called for every
   // step, because a killed client is replaced.
-  DeletionWorkload(World& world, Kind kind, std::function<SimClient&()> client);
+  DeletionWorkload(World& world, Kind kind, CopyableFunction<SimClient&()> client);
 
   // Runs steps until quiet().
   void begin();
@@ -72,7 +72,7 @@ class DeletionWorkload {
   [[nodiscard]] static bool is_recreated(std::string_view stream);
 
  private:
-  using Use = std::function<void(const net::CallResult&)>;
+  using Use = CopyableFunction<void(const net::CallResult&)>;
 
   void later();
   void step();
@@ -109,7 +109,7 @@ class DeletionWorkload {
 
   World& world_;
   const Kind kind_;
-  const std::function<SimClient&()> client_;
+  const CopyableFunction<SimClient&()> client_;
   Random random_;
   // Decides whether a new stream is followed by a tail.
   Random follows_;

@@ -5,7 +5,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -19,6 +18,7 @@
 #include "net/wire/call.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/group/router.h"
@@ -76,7 +76,7 @@ void DocumentWorkload::step() {
 }
 
 void DocumentWorkload::send(wire::Request request,
-                            std::function<void(const net::CallResult&)> done) {
+                            CopyableFunction<void(const net::CallResult&)> done) {
   in_flight_ = true;
   net::Call call;
   call.retry = net::operation_of(request).retry;

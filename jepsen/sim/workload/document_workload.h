@@ -6,7 +6,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <set>
 #include <string_view>
 
@@ -16,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/proto/commands.pb.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 
 namespace lignum::jepsen {
@@ -41,7 +41,7 @@ class DocumentWorkload {
     std::set<std::int64_t> unknown;
   };
 
-  void send(wire::Request request, std::function<void(const net::CallResult&)> done);
+  void send(wire::Request request, CopyableFunction<void(const net::CallResult&)> done);
   void change(std::size_t kind, std::int64_t value);
   void read(std::size_t kind);
   void create_stream();

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
@@ -22,6 +21,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -42,7 +42,7 @@ constexpr Duration kGrowthSettleMax = 55 * kSecond;
 
 }  // namespace
 
-GrowthWorkload::GrowthWorkload(World& world, std::function<SimClient&()> client)
+GrowthWorkload::GrowthWorkload(World& world, CopyableFunction<SimClient&()> client)
     : world_(world),
       client_(std::move(client)),
       random_(world.stream("growing stream")),

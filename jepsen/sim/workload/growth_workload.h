@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -15,6 +14,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "net/client/client.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -36,7 +36,7 @@ class GrowthWorkload {
  public:
   // The world must outlive this object. `client` returns the client to use. It is called for every
   // operation, because a killed client is replaced.
-  GrowthWorkload(World& world, std::function<SimClient&()> client);
+  GrowthWorkload(World& world, CopyableFunction<SimClient&()> client);
 
   // Runs random operations until quiet().
   void begin();
@@ -72,7 +72,7 @@ class GrowthWorkload {
   void violation(const std::string& what);
 
   World& world_;
-  const std::function<SimClient&()> client_;
+  const CopyableFunction<SimClient&()> client_;
   Random random_;
   bool running_ = false;
   std::optional<StreamId> id_;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,6 +15,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -36,7 +36,7 @@ constexpr Duration kExpiryMax = 20 * kSecond;
 }  // namespace
 
 RetentionWorkload::RetentionWorkload(World& world, Duration retention,
-                                     std::function<SimClient&()> client)
+                                     CopyableFunction<SimClient&()> client)
     : world_(world),
       retention_(retention),
       client_(std::move(client)),

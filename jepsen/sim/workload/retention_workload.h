@@ -3,7 +3,6 @@
 // The workload of the cluster simulator that checks time-based retention under clock skew.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 #include "jepsen/sim/env/sim_client.h"
 #include "jepsen/sim/env/world.h"
 #include "net/wire/call.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -29,7 +29,7 @@ class RetentionWorkload {
  public:
   // The world must outlive this object. `client` returns the client to use. It is called for every
   // operation, because a killed client is replaced.
-  RetentionWorkload(World& world, Duration retention, std::function<SimClient&()> client);
+  RetentionWorkload(World& world, Duration retention, CopyableFunction<SimClient&()> client);
 
   // Runs random operations until quiet().
   void begin();
@@ -56,7 +56,7 @@ class RetentionWorkload {
 
   World& world_;
   const Duration retention_;
-  const std::function<SimClient&()> client_;
+  const CopyableFunction<SimClient&()> client_;
   Random random_;
   std::uint32_t shards_;
   bool running_ = false;

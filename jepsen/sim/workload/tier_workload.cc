@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <string>
@@ -31,6 +30,7 @@
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -180,7 +180,7 @@ void TierWorkload::send_to_all(const wire::Request& request) {
 }
 
 net::CallResult TierWorkload::publish(const wire::Request& request,
-                                      const std::function<net::CallResult()>& send) {
+                                      const CopyableFunction<net::CallResult()>& send) {
   net::CallResult result{.error = Error(Errc::kCancelled, "killed"), .response = {}, .payload = {}};
   if (!strikes(Fault::kKilledJob, 10, "tier job killed")) result = send();
   note_reply(request, result);

@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -22,6 +21,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -62,7 +62,7 @@ class TierWorkload {
   // Passes a job's publication to `send`, or holds it back and fails as if the job were killed.
   // Either way, it may be delivered again later.
   [[nodiscard]] net::CallResult publish(const wire::Request& request,
-                                        const std::function<net::CallResult()>& send);
+                                        const CopyableFunction<net::CallResult()>& send);
 
  private:
   class NodeStore;

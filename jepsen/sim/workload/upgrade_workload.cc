@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -17,6 +16,7 @@
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -65,7 +65,7 @@ bool has_level_durably(const SimNode& node, FeatureLevel level) {
 }  // namespace
 
 UpgradeWorkload::UpgradeWorkload(World& world, std::vector<SimNode*> nodes,
-                                 std::function<void(SimNode&)> restart)
+                                 CopyableFunction<void(SimNode&)> restart)
     : world_(world),
       nodes_(std::move(nodes)),
       restart_(std::move(restart)),

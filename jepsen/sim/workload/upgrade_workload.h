@@ -6,7 +6,6 @@
 // command with a field that the previous release would silently ignore.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -14,6 +13,7 @@
 
 #include "jepsen/sim/env/sim_node.h"
 #include "jepsen/sim/env/world.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -34,7 +34,8 @@ class UpgradeWorkload {
  public:
   // `restart` starts a node that is down, after a delay. The nodes must outlive this object, and
   // must not have started, because this installs the previous release on them.
-  UpgradeWorkload(World& world, std::vector<SimNode*> nodes, std::function<void(SimNode&)> restart);
+  UpgradeWorkload(World& world, std::vector<SimNode*> nodes,
+                  CopyableFunction<void(SimNode&)> restart);
 
   // Start and end the random actions.
   void begin();
@@ -58,7 +59,7 @@ class UpgradeWorkload {
 
   World& world_;
   const std::vector<SimNode*> nodes_;
-  const std::function<void(SimNode&)> restart_;
+  const CopyableFunction<void(SimNode&)> restart_;
   const FeatureLevel previous_ = nodes_.front()->plan().feature_level;
   const FeatureLevel next_{previous_.value() + 1};
   Random random_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -25,6 +24,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -152,9 +152,9 @@ void Workload::quiet() {
   if (growth_workload_) growth_workload_->quiet();
 }
 
-void Workload::probe(std::function<void()> done) {
+void Workload::probe(CopyableFunction<void()> done) {
   const auto left = std::make_shared<std::size_t>(users_.size() * plan_.streams * plan_.shards);
-  const auto ended = std::make_shared<std::function<void()>>(std::move(done));
+  const auto ended = std::make_shared<CopyableFunction<void()>>(std::move(done));
   for (const auto& user : users_) {
     user->probe([this, left, ended] {
       if (--*left > 0) return;

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -23,6 +22,7 @@
 #include "jepsen/sim/workload/growth_workload.h"
 #include "jepsen/sim/workload/record_registry.h"
 #include "jepsen/sim/workload/retention_workload.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -137,7 +137,7 @@ class Workload {
   void quiet();
   // Tests that the cluster is available: every user appends once to every shard. Calls `done` when
   // all appends are acknowledged.
-  void probe(std::function<void()> done);
+  void probe(CopyableFunction<void()> done);
   // False from the end of probe() until the Kafka clients have settled. They report a violation if
   // that takes too long.
   [[nodiscard]] bool kafka_idle() const;

@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <future>
 #include <map>
 #include <memory>
@@ -39,6 +38,7 @@
 #include "net/wire/message_framing.h"
 #include "net/wire/operation.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -216,7 +216,7 @@ Result<wire::Response> AdminClient::list_page(const wire::Request& request, List
 }
 
 Result<std::vector<StreamDescription>> AdminClient::list_admitted(
-    const std::function<Result<void>(const StreamDescription&)>& admit, Listing listing) {
+    const CopyableFunction<Result<void>(const StreamDescription&)>& admit, Listing listing) {
   const bool deleted = listing == Listing::kDeleted;
   std::vector<StreamDescription> streams;
   std::string after;
@@ -726,7 +726,7 @@ std::future<CallResult> request_page(
 // Adds the consumer groups of one shard, whose first page has already been requested. Returns false
 // if the node has omitted some.
 Result<bool> add_pages(AdminClient& client, ShardKey shard, std::future<CallResult> first,
-                       const std::function<Result<void>(const wire::ConsumerGroupInfo&)>& add) {
+                       const CopyableFunction<Result<void>(const wire::ConsumerGroupInfo&)>& add) {
   std::string after;
   for (CallResult result = first.get();; result = request_page(client, {}, shard, after).get()) {
     if (result.error) return std::unexpected(*result.error);

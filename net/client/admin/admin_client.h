@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <future>
 #include <optional>
 #include <span>
@@ -18,6 +17,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
@@ -65,7 +65,7 @@ class AdminClient : public Client {
   // Like list_consumers(), but passes each consumer group to `admit` as it arrives, and stops at
   // its first error. One stored offset lists all shards of its stream, so the list can be a
   // thousand times larger than the state, and a node must not collect it unchecked.
-  using AdmitConsumers = std::function<Result<void>(const ConsumerGroup&)>;
+  using AdmitConsumers = CopyableFunction<Result<void>(const ConsumerGroup&)>;
   // With kFairShares, the nodes limit the list, and `missing` is kTooLarge if they have omitted
   // anything. The lags of the creators with the fewest shards are requested first, so cancel()
   // affects them last.
@@ -110,7 +110,7 @@ class AdminClient : public Client {
   // Like those methods, but passes each stream to `admit` as it arrives. An error from `admit`
   // aborts the listing.
   [[nodiscard]] Result<std::vector<StreamDescription>> list_admitted(
-      const std::function<Result<void>(const StreamDescription&)>& admit, Listing listing);
+      const CopyableFunction<Result<void>(const StreamDescription&)>& admit, Listing listing);
 
  private:
   // False if requests can only be served by the configured endpoints

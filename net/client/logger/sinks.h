@@ -7,7 +7,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -20,6 +19,7 @@
 #include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/logger.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {
@@ -74,7 +74,7 @@ class StreamSink final : private AppendListener {
     std::size_t buffer_bytes_max = 0;
     // Called with a message when an outage persists, when it ends, and if records are lost at
     // shutdown.
-    std::function<void(const std::string&)> report;
+    CopyableFunction<void(const std::string&)> report;
   };
   // `client` must have a long append_deadline, and at least buffer_bytes_max of buffer.
   StreamSink(std::unique_ptr<Client> client, Options options);

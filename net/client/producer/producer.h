@@ -22,6 +22,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record.h"
@@ -29,7 +30,7 @@
 namespace lignum::net {
 
 // Returns true for a shard that is not expected to accept appends soon.
-using ShardFilter = std::function<bool(ShardKey)>;
+using ShardFilter = CopyableFunction<bool(ShardKey)>;
 
 // Returns the first shard from `preferred` on, wrapping around at `shards`, that is not dead.
 // Returns `preferred` if all are.

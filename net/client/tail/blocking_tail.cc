@@ -2,7 +2,6 @@
 
 #include <chrono>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -11,6 +10,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_reader.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {
@@ -52,7 +52,7 @@ void BlockingTail::wake_if_needed() {
   }
 }
 
-Result<void> BlockingTail::wait_for_start_position(const std::function<Result<void>()>& check) {
+Result<void> BlockingTail::wait_for_start_position(const CopyableFunction<Result<void>()>& check) {
   constexpr std::chrono::milliseconds kCheckEvery{100};
   while (true) {
     if (check) TRY(check());

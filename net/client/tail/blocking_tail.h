@@ -5,13 +5,13 @@
 // client's thread.
 
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <string>
 
 #include "net/client/client.h"
 #include "net/client/tail/tail_reader.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 
 namespace lignum::net {
@@ -40,7 +40,7 @@ class BlockingTail final : public Tail {
  public:
   // `request_turn` wakes the client's thread. It may be called after AsioClient is destroyed and
   // then does nothing.
-  BlockingTail(std::shared_ptr<TailState> state, std::function<void()> request_turn)
+  BlockingTail(std::shared_ptr<TailState> state, CopyableFunction<void()> request_turn)
       : state_(std::move(state)), request_turn_(std::move(request_turn)) {}
   ~BlockingTail() override;
   BlockingTail(const BlockingTail&) = delete;
@@ -48,7 +48,7 @@ class BlockingTail final : public Tail {
 
   // Blocks until the tail has found its start position, or has failed to. Calls `check`, if there
   // is one, at least ten times a second, and fails if it does.
-  [[nodiscard]] Result<void> wait_for_start_position(const std::function<Result<void>()>& check);
+  [[nodiscard]] Result<void> wait_for_start_position(const CopyableFunction<Result<void>()>& check);
 
   Result<Item> next(std::chrono::milliseconds wait) override;
   [[nodiscard]] std::string cursor() const override;
@@ -60,7 +60,7 @@ class BlockingTail final : public Tail {
   void wake_if_needed() REQUIRES(state_->mutex);
 
   const std::shared_ptr<TailState> state_;
-  const std::function<void()> request_turn_;
+  const CopyableFunction<void()> request_turn_;
 };
 
 }  // namespace lignum::net

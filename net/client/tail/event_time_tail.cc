@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/tail_query.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/query.h"
@@ -41,7 +41,7 @@ constexpr std::uint64_t kFilteredPassRecordsMax = 400'000;
 constexpr std::uint64_t kExcessMax = 4;
 
 // Returns the first time in [low, high) for which `holds` is true, or `high`.
-TimeMs first_time_where(TimeMs low, TimeMs high, const std::function<bool(TimeMs)>& holds) {
+TimeMs first_time_where(TimeMs low, TimeMs high, const CopyableFunction<bool(TimeMs)>& holds) {
   while (low < high) {
     const TimeMs middle = low + (high - low) / 2;
     if (holds(middle)) {

@@ -9,7 +9,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -20,6 +19,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/owned_record.h"
@@ -46,7 +46,7 @@ class EventTimeTail final : public Tail {
     // Returns the position of a record within its millisecond, or nothing to leave the record out.
     // Called in next(), possibly more than once for a record. If this function is empty,
     // ReadRecord::event_nanos is used.
-    std::function<std::optional<std::uint32_t>(const ReadRecord&)> nanos = {};
+    CopyableFunction<std::optional<std::uint32_t>(const ReadRecord&)> nanos = {};
     // Limit for the records of one pass. A pass that exceeds it is repeated with a shorter slice.
     // At most a quarter of the limit of `memory` is used.
     std::size_t bytes_max = std::size_t{64} << 20;

@@ -4,7 +4,6 @@
 // later. Used by `logctl read` and the HTTP APIs.
 
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -14,6 +13,7 @@
 #include "net/client/client.h"
 #include "net/client/tail/stream_selector.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 
 namespace lignum {
@@ -26,7 +26,7 @@ class PatternTail final : public Tail {
  public:
   // Receives a message for each stream that is added or removed. `is_loss` is true for a removal,
   // which drops the records that the tail has not returned yet.
-  using ReportCallback = std::function<void(std::string_view message, bool is_loss)>;
+  using ReportCallback = CopyableFunction<void(std::string_view message, bool is_loss)>;
 
   // `names` holds stream names and patterns; `options.streams` is ignored. The client must outlive
   // the tail.

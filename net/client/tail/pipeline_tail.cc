@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -23,7 +22,7 @@ namespace {
 // Accepts the records that pass another filter and all stages.
 class StageFilter {
  public:
-  using Filter = std::function<bool(const ReadRecord&)>;
+  using Filter = decltype(TailOptions::filter);
 
   StageFilter(const query::Pipeline& pipeline, Filter filter)
       : executor_(pipeline, query::PipelineOptions()), filter_(std::move(filter)) {}

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -17,6 +16,7 @@
 #include "net/client/client.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/owned_record.h"
@@ -53,7 +53,7 @@ class ReverseTail final : public Tail {
   ReverseTail(Client& client, TailOptions options, const Range& range, WallTime oldest,
               net::MemoryMeter& memory = net::MemoryMeter::unlimited());
   // The same, with a function that replaces Client::tail().
-  using Opener = std::function<Result<std::unique_ptr<Tail>>(TailOptions)>;
+  using Opener = CopyableFunction<Result<std::unique_ptr<Tail>>(TailOptions)>;
   ReverseTail(Opener open, TailOptions options, const Range& range, WallTime oldest,
               net::MemoryMeter& memory);
 

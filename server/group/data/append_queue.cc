@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <utility>
@@ -11,6 +10,7 @@
 
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/requests.h"
@@ -56,7 +56,7 @@ void AppendQueue::hold_front() {
   held.insert(ready_.extract(ready_.begin()));
 }
 
-void AppendQueue::release(const std::function<bool(ShardKey)>& waits) {
+void AppendQueue::release(const CopyableFunction<bool(ShardKey)>& waits) {
   for (auto each = held_.begin(); each != held_.end();) {
     if (waits(each->first)) {
       ++each;

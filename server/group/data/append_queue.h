@@ -4,13 +4,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/group/requests.h"
@@ -57,7 +57,7 @@ class AppendQueue {
   void hold_front();
   [[nodiscard]] bool holds(ShardKey shard) const { return held_.contains(shard); }
   // Returns held appends to their former places, except those of the shards that `waits` selects.
-  void release(const std::function<bool(ShardKey)>& waits);
+  void release(const CopyableFunction<bool(ShardKey)>& waits);
 
   // Removes the ready and held appends that are late or abandoned, at most once per kSweep.
   [[nodiscard]] std::vector<Append> sweep(MonotonicTime now);

@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <utility>
 #include <variant>
@@ -12,6 +11,7 @@
 #include "raft/base/buggify.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -265,7 +265,7 @@ void Appender::refuse_when_applied(const Refused& refused, const AppendRequest& 
   CHECK(waits.has_value());
 }
 
-void Appender::refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
+void Appender::refuse_when_confirmed(MonotonicTime deadline, CopyableFunction<Refusal()> make_reply,
                                      Reply<AppendOutcome> reply) {
   when_confirmed(replica_, deadline,
                  [make_reply = std::move(make_reply),

@@ -3,11 +3,11 @@
 // The path of an append through the leader of a data group, from its arrival to its reply.
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <utility>
 
 #include "net/routing/shard_moves.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -48,9 +48,9 @@ class Appender {
     Admission& admission;
     const ShardMover& mover;
     // True if it is certain that the stream was purged.
-    std::function<bool(StreamId)> is_purged;
+    CopyableFunction<bool(StreamId)> is_purged;
     // Passes an append to the next section of its shard, or refuses it if that is not on this node.
-    std::function<void(AppendQueue::Append, const net::Section&)> forward;
+    CopyableFunction<void(AppendQueue::Append, const net::Section&)> forward;
   };
   explicit Appender(Deps deps)
       : replica_(deps.replica),
@@ -89,7 +89,7 @@ class Appender {
                            Reply<AppendOutcome> reply);
   // Sends `make_reply()` once it is certain that no other leader could reply differently (invariant
   // A3).
-  void refuse_when_confirmed(MonotonicTime deadline, std::function<Refusal()> make_reply,
+  void refuse_when_confirmed(MonotonicTime deadline, CopyableFunction<Refusal()> make_reply,
                              Reply<AppendOutcome> reply);
   // The first offset that a shard keeps. Returns nullopt if that offset may lie in an older
   // section.
@@ -104,8 +104,8 @@ class Appender {
   const ShardState& state_ = store_.state();
   Admission& admission_;
   const ShardMover& mover_;
-  const std::function<bool(StreamId)> is_purged_;
-  const std::function<void(AppendQueue::Append, const net::Section&)> forward_;
+  const CopyableFunction<bool(StreamId)> is_purged_;
+  const CopyableFunction<void(AppendQueue::Append, const net::Section&)> forward_;
   AppendQueue queue_;
   bool disk_full_ = false;
 };

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +21,7 @@
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -69,15 +69,17 @@ namespace lignum::server {
 struct DataGroupHooks {
   // Called when this replica has become an admitting leader, so its shards must be reconciled with
   // the cluster metadata.
-  std::function<void()> leads = [] {};
+  CopyableFunction<void()> leads = [] {};
   // Called when the replica has halted (stopped serving) because its log cannot be read.
-  std::function<void()> on_corruption = [] {};
+  CopyableFunction<void()> on_corruption = [] {};
   // Tells the group which members the cluster metadata assigns to it.
   MembershipReconciler::ClusterMetadata metadata{};
   // Returns a stream's name.
-  std::function<std::string(StreamId)> name_of = [](StreamId /*stream*/) { return std::string(); };
+  CopyableFunction<std::string(StreamId)> name_of = [](StreamId /*stream*/) {
+    return std::string();
+  };
   // True if it is certain that the stream was purged.
-  std::function<bool(StreamId)> is_purged = [](StreamId /*stream*/) { return false; };
+  CopyableFunction<bool(StreamId)> is_purged = [](StreamId /*stream*/) { return false; };
   ConsumerLimits consumer_limits{};
   // See LogMaintenance::Deps::interval.
   std::optional<Duration> purge_interval{};

@@ -6,7 +6,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -19,6 +18,7 @@
 #include "net/wire/call.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -312,7 +312,7 @@ void ShardMover::send(ShardKey stored, GroupId group, Payload command) {
 }
 
 void ShardMover::send_request(ShardKey stored, GroupId group, wire::SectionRequest request,
-                              Payload payload, std::function<void()> then) {
+                              Payload payload, CopyableFunction<void()> then) {
   Wait& wait = open_[stored];
   if (wait != Wait::kNothing) return;
   wait = Wait::kReply;

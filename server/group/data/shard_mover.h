@@ -9,7 +9,6 @@
 // leader gives each entry; committing one shows that the new group is working.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 
@@ -17,6 +16,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -78,12 +78,12 @@ class ShardMover {
     Trimmer& trimmer;
     // Proposes a command whose append time is at least the given time. EntryUse says whether the
     // entry takes or frees disk space; a full disk still accepts the latter.
-    std::function<Result<LogId>(Payload, EntryUse, WallTime)> propose;
+    CopyableFunction<Result<LogId>(Payload, EntryUse, WallTime)> propose;
     // Runs the task once the local cluster metadata contains everything committed before the call.
     // Never runs it if that cannot be confirmed.
-    std::function<void(Task)> when_current;
+    CopyableFunction<void(Task)> when_current;
     // Requests that the group's shards be compared with the cluster metadata again.
-    std::function<void()> reconcile;
+    CopyableFunction<void()> reconcile;
   };
   explicit ShardMover(Deps deps);
 
@@ -135,7 +135,7 @@ class ShardMover {
   // Sends a request for a section to the leader of `group`, unless the last one is too recent.
   // `then` runs on this reactor after a success.
   void send_request(ShardKey stored, GroupId group, wire::SectionRequest request, Payload payload,
-                    std::function<void()> then = nullptr);
+                    CopyableFunction<void()> then = nullptr);
   void send(ShardKey stored, GroupId group, Payload command);
   void compare();
   [[nodiscard]] const net::PlannedMove* plan_of(const net::RoutingTable& table,

@@ -30,7 +30,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +37,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/feature_level.h"
 #include "storage/io/data_layout.h"
@@ -88,7 +88,7 @@ struct MakeLogRequest {
 // Creates the empty log of a group in its directory, durably. The files of an interrupted attempt
 // have already been deleted.
 using MakeLog =
-    std::function<Result<void>(storage::Directory& directory, const MakeLogRequest& request)>;
+    CopyableFunction<Result<void>(storage::Directory& directory, const MakeLogRequest& request)>;
 
 // kCorrupt if a restore was interrupted in this directory. The message says what to do.
 [[nodiscard]] Result<void> check_not_restoring(const storage::Directory& root);

@@ -4,9 +4,9 @@
 // (invariant B5, docs/design/0050-feature-levels.md).
 
 #include <atomic>
-#include <functional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/base/env.h"
 #include "server/group/metadata_cache.h"
@@ -33,7 +33,7 @@ class FeatureLevelGate {
     Env& env;
     MetadataCache& metadata;
     // Called if the cluster has a level that this build does not support. The node must then exit.
-    std::function<void(const Error&)> unsupported;
+    CopyableFunction<void(const Error&)> unsupported;
   };
   explicit FeatureLevelGate(Deps deps);
 

@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,6 +14,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/options.h"
@@ -61,14 +61,14 @@ struct OpenLogRequest {
   // The ledger of the node.
   std::shared_ptr<storage::SpaceLedger> ledger = std::make_shared<storage::SpaceLedger>();
   // As in storage::SegmentedLogOptions.
-  std::function<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
+  CopyableFunction<FeatureLevel()> feature_level = [] { return kFirstFeatureLevel; };
 };
 // Opens a log. `directory` must outlive it.
-using OpenLog =
-    std::function<Result<OpenedLog>(storage::Directory& directory, const OpenLogRequest& request)>;
+using OpenLog = CopyableFunction<Result<OpenedLog>(storage::Directory& directory,
+                                                   const OpenLogRequest& request)>;
 
 // Examines a corrupt log and returns the object that repairs it. May run on any thread.
-using BeginRepair = std::function<Result<std::unique_ptr<storage::LogRepair>>(
+using BeginRepair = CopyableFunction<Result<std::unique_ptr<storage::LogRepair>>(
     storage::Directory& directory, const OpenLogRequest& request)>;
 
 // Everything that the group host needs from its creator: storage, factories and settings.
@@ -82,9 +82,9 @@ struct GroupHostDeps {
   // The LevelDB database with the groups' checkpoints, which are saved copies of their applied
   // state. `reset_store` deletes the database and creates an empty one.
   storage::StateStore& store;
-  std::function<Result<void>()> reset_store;
+  CopyableFunction<Result<void>()> reset_store;
   // Creates the Env (clocks, threads and network) of a group.
-  std::function<std::unique_ptr<Env>(GroupId)> make_env;
+  CopyableFunction<std::unique_ptr<Env>(GroupId)> make_env;
   // The Env through which the host prints messages for the operator while the groups are being
   // opened, and later raises the node's feature level.
   Env& boot_env;
@@ -124,13 +124,13 @@ struct GroupHostDeps {
   ScrubRate scrub;
   // Runs the tasks that open the groups at startup, in any order and on any threads, and returns
   // when all have ended. With several threads, `store` must allow concurrent scans.
-  std::function<void(std::vector<Task>)> run_all = [](std::vector<Task> tasks) {
+  CopyableFunction<void(std::vector<Task>)> run_all = [](std::vector<Task> tasks) {
     for (Task& task : tasks) task();
   };
   // The highest feature level that this node supports. Only tests change it.
   FeatureLevel max_feature_level = kMaxFeatureLevel;
   // Called on the reactor of `boot_env` if the cluster has a higher one. The node must then exit.
-  std::function<void(const Error&)> on_unsupported_level = [](const Error& /*why*/) {};
+  CopyableFunction<void(const Error&)> on_unsupported_level = [](const Error& /*why*/) {};
 };
 
 // The objects that all groups of a node share. Owned by the group host; outlives the hosted groups.
@@ -168,10 +168,10 @@ struct HostContext {
   // The disk usage of the data groups, and its limit.
   DiskLimit disk_limit;
   // Called on the metadata group's reactor after it has published new metadata.
-  std::function<void()> metadata_changed = [] {};
+  CopyableFunction<void()> metadata_changed = [] {};
   // Called on the reactor of a group after this node's replica has been removed from that group's
   // membership.
-  std::function<void()> removed = [] {};
+  CopyableFunction<void()> removed = [] {};
 };
 
 }  // namespace lignum::server

@@ -6,7 +6,6 @@
 #include <bit>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -20,6 +19,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -383,7 +383,7 @@ void HostedGroup::start_repair() {
 
 void HostedGroup::repair(const Repair& how) {
   repairing_ = true;
-  std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
+  CopyableFunction<Result<std::unique_ptr<storage::LogRepair>>()> begin;
   if (!how.reopen_only) begin = [this] { return files_.begin_repair(flushed_); };
   repairer_ = std::make_unique<LogRepairer>(
       LogRepairer::Deps{.group = id_,

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <deque>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -18,6 +17,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -56,7 +56,7 @@ class OfflineQuorumRecovery::InlineEnv final : public Env {
     tasks_.emplace_back(
         [work = std::move(work), done = std::move(done)]() mutable { done(work()); });
   }
-  void on_wake(std::function<void()> /*callback*/) override {}
+  void on_wake(CopyableFunction<void()> /*callback*/) override {}
   void wake_at(MonotonicTime /*monotonic*/) override {}
   void send(net::PeerMessage /*message*/) override {}
   void disk_failed(std::string text) override { deps_.report(Severity::kError, text); }

@@ -6,12 +6,12 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/quorum_loss_recovery.h"
 #include "server/base/env.h"
@@ -40,11 +40,11 @@ class OfflineQuorumRecovery {
     storage::Directory& root;
     // The LevelDB database with the checkpoints. `reset_store` drops it and creates it again.
     storage::StateStore& store;
-    std::function<Result<void>()> reset_store;
+    CopyableFunction<Result<void>()> reset_store;
     SegmentStoreOptions segments;
     Now now;
     // Reports the warnings and errors of open() to the operator.
-    std::function<void(Severity, const std::string&)> report;
+    CopyableFunction<void(Severity, const std::string&)> report;
   };
   // Fails with kNotFound if the directory contains no node data. Other errors are as for
   // GroupHost::open.

@@ -9,7 +9,6 @@
 
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,6 +18,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -157,9 +157,9 @@ class MetaGroup final : public Group {
     SizeRetentionState& sizes;
     MetadataCache& metadata;
     // Called on the reactor when the replica was halted because its log cannot be read.
-    std::function<void()> on_corruption = [] {};
+    CopyableFunction<void()> on_corruption = [] {};
     // Called on the reactor after a start, and when the routing table was replaced.
-    std::function<void()> metadata_changed = [] {};
+    CopyableFunction<void()> metadata_changed = [] {};
   };
   // `router` must outlive the group.
   MetaGroup(Deps deps, Env& env, Router& router);
@@ -314,7 +314,7 @@ class MetaGroup final : public Group {
   // request_groups() sends a request to several groups and replies once, with a refusal if any
   // group refused.
   using GroupRequest =
-      std::function<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
+      CopyableFunction<void(DataGroup&, const std::vector<ShardSettings>&, Reply<Done>)>;
   void request_groups(const std::map<GroupId, std::vector<ShardSettings>>& shards,
                       const GroupRequest& ask, Reply<Done> done);
   void created(const CreateStreamRequest& request, bool existed, Reply<CreateStreamOutcome> reply);
@@ -350,7 +350,7 @@ class MetaGroup final : public Group {
   std::map<NodeId, net::NodeRoute> last_hellos_;
   // The cluster metadata could not be updated after a hello.
   bool hello_unrecorded_ = false;
-  const std::function<void()> metadata_changed_;
+  const CopyableFunction<void()> metadata_changed_;
   // Data groups may differ from the cluster metadata.
   bool dirty_ = true;
   // The routing table of the last round. If null, the next round covers all streams.

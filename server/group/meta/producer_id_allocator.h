@@ -6,10 +6,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <utility>
 
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -31,9 +31,9 @@ class ProducerIdAllocator {
   struct Hooks {
     // Proposes a command, and replies when it is applied. The deadline is absent if it is not that
     // of a client.
-    std::function<void(Payload, std::optional<MonotonicTime> deadline, Reply<Done>)> propose;
+    CopyableFunction<void(Payload, std::optional<MonotonicTime> deadline, Reply<Done>)> propose;
     // Returns a number that differs between two runs that start from copies of one data directory.
-    std::function<std::uint64_t()> pick;
+    CopyableFunction<std::uint64_t()> pick;
   };
 
   // `state` must outlive this object.

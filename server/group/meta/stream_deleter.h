@@ -3,7 +3,6 @@
 // The metadata group's part in deletions: it proposes them, undoes them, and ends their waits
 // (docs/design/0063-undo.md).
 
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "net/routing/stream_route.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -44,11 +44,11 @@ class StreamDeleter {
     const Router& router;
     const MetaState& state;
     // Returns why this replica cannot propose a command now, if it cannot.
-    std::function<std::optional<Refusal>()> refusal;
+    CopyableFunction<std::optional<Refusal>()> refusal;
     // Like MetaGroup::execute(), with the right to use the reserve of a full disk.
-    std::function<void(Payload command, MonotonicTime deadline, Reply<Done> reply)> execute;
+    CopyableFunction<void(Payload command, MonotonicTime deadline, Reply<Done> reply)> execute;
     // Brings the data groups in line with the metadata, and then runs the task.
-    std::function<void(MonotonicTime deadline, Task done)> reconcile;
+    CopyableFunction<void(MonotonicTime deadline, Task done)> reconcile;
   };
   explicit StreamDeleter(Deps deps) : deps_(std::move(deps)) {}
 

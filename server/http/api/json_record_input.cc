@@ -12,7 +12,6 @@
 #include <cstdint>
 #include <cstring>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -31,6 +30,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/authorized_client.h"
@@ -93,7 +93,8 @@ std::size_t value_length(std::string_view text) {
 
 }  // namespace
 
-bool visit_json_items(std::string_view text, const std::function<bool(std::string_view)>& visit) {
+bool visit_json_items(std::string_view text,
+                      const CopyableFunction<bool(std::string_view)>& visit) {
   skip(text, kSpace);
   const bool array = text.starts_with('[');
   if (array) text.remove_prefix(1);

@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -32,6 +31,7 @@
 #include "net/ingest/record_json.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -540,7 +540,7 @@ class ProgressLines {
   }
 
   // Call it before `tail` is read. The result refers to `tail` and to this object.
-  std::function<std::string()> watch(Tail& tail) {
+  CopyableFunction<std::string()> watch(Tail& tail) {
     reverse_ = dynamic_cast<ReverseTail*>(&tail);
     if (reverse_ != nullptr) reverse_->pause_before_windows();
     begin_ = tail.cursor();

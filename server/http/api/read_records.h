@@ -7,7 +7,6 @@
 
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +17,7 @@
 #include "net/client/tail/read_plan.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/http/api/pipeline_reader.h"
@@ -71,12 +71,12 @@ class RecordSender {
     // The tail, if it runs a pipeline. Its columns and warnings are then used.
     const PipelineReader* pipeline = nullptr;
     // Optional, and for the line format only. Returns a line to send after the records.
-    std::function<std::string()> summary = nullptr;
+    CopyableFunction<std::string()> summary = nullptr;
     // Optional: the streams that a pattern has lost. The sender removes those that it has sent.
     std::vector<std::string>* warnings = nullptr;
     // Optional, and for the line format only. Called while the tail is idle, and returns a line to
     // send, or an empty string.
-    std::function<std::string()> progress = nullptr;
+    CopyableFunction<std::string()> progress = nullptr;
     // Optional, and for the line format only. Its shards are named after the records.
     const MissingShards* missing_shards = nullptr;
   };

@@ -8,7 +8,6 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/string.hpp>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,6 +21,7 @@
 #include "net/wire/call.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
 #include "server/access/caller.h"
@@ -186,7 +186,7 @@ struct SsoLoginStep {
 }  // namespace
 
 void serve_sso_login(const SsoLoginContext& context, Exchange& exchange,
-                     std::move_only_function<void(Reply)> replied) {
+                     MoveOnlyFunction<void(Reply)> replied) {
   Request& request = exchange.request();
   if (request.method != "POST")
     return replied(list_login_providers(*context.node.metadata.users()));

@@ -5,8 +5,7 @@
 // Their callers are unauthenticated, so they get no worker and no memory from the node's pools. The
 // connection keeps its login slot, and the request runs on the threads of the SsoService.
 
-#include <functional>
-
+#include "raft/base/function.h"
 #include "server/http/exchange.h"
 #include "server/process/access_log.h"
 #include "server/service/dispatch.h"
@@ -24,6 +23,6 @@ struct SsoLoginContext {
 // Serves a request for which is_sso_login() is true. Does not block, and does not use `exchange`
 // after it has returned. `replied` is called once, on any thread.
 void serve_sso_login(const SsoLoginContext& context, Exchange& exchange,
-                     std::move_only_function<void(Reply)> replied);
+                     MoveOnlyFunction<void(Reply)> replied);
 
 }  // namespace lignum::server::http

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
 #include "server/http/ingest/push_batch.h"
@@ -20,8 +21,8 @@
 namespace lignum::server::http {
 
 // Decodes a decompressed body. If `stream` is set, it is the stream of all records.
-using PushDecoder =
-    std::function<Result<PushBatch>(std::string_view body, std::optional<std::string_view> stream)>;
+using PushDecoder = CopyableFunction<Result<PushBatch>(std::string_view body,
+                                                       std::optional<std::string_view> stream)>;
 
 // Decodes a request, and applies the headers X-Lignum-Stream and X-Scope-OrgID. Calls `decode`
 // again if it had to wait for memory.

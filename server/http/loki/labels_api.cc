@@ -34,6 +34,7 @@
 #include "net/logql/stages.h"
 #include "net/wire/memory_meter.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/http/exchange.h"
 #include "server/http/handler_context.h"
@@ -89,7 +90,7 @@ Result<Scope> scope_of(LokiReader& reader, std::chrono::hours lookback = std::ch
 
 // Visits the newest kScannedLinesMax lines.
 Result<void> scan(LokiReader& reader, const Scope& scope,
-                  const std::function<void(const logql::LokiLine&)>& visit) {
+                  const CopyableFunction<void(const logql::LokiLine&)>& visit) {
   std::uint64_t lines = 0;
   const auto take = [&](const logql::LokiLine& line, const ReadRecord& /*record*/) {
     if (++lines <= kScannedLinesMax) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -15,6 +14,7 @@
 #include "net/peer/repair_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -52,7 +52,7 @@ LogRepairer::LogRepairer(Deps deps)
            .env = deps_.env,
            .directory = deps_.snapshot_files,
            .run =
-               [this](Work work, std::function<void(const Result<void>&)> then) {
+               [this](Work work, CopyableFunction<void(const Result<void>&)> then) {
                  run(std::move(work), std::move(then));
                },
            .done =
@@ -72,7 +72,7 @@ void LogRepairer::start(std::uint32_t after_ticks) {
   ticks_left_ = after_ticks;
 }
 
-void LogRepairer::run(Work work, std::function<void(const Result<void>&)> then, Pool pool) {
+void LogRepairer::run(Work work, CopyableFunction<void(const Result<void>&)> then, Pool pool) {
   busy_ = true;
   ticks_left_.reset();
   deps_.env.run(pool, std::move(work),
@@ -130,7 +130,7 @@ Result<void> LogRepairer::advance(WorkState& work_state, const Deps& deps) {
   return fail(Errc::kCorrupt, "the snapshot file from which the log was rebuilt is missing");
 }
 
-void LogRepairer::work(std::move_only_function<Result<void>(storage::LogRepair&)> step) {
+void LogRepairer::work(MoveOnlyFunction<Result<void>(storage::LogRepair&)> step) {
   run(
       [this, work_state = work_state_, step = std::move(step)]() mutable -> Result<void> {
         TRY(step(*work_state->repair));

@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +20,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -106,18 +106,18 @@ class LogRepairer {
     Env& env;
     // Scans the log for corruption and returns the repair to carry out. Runs on the background
     // thread pool. If this function is null, the log only has to be opened again.
-    std::function<Result<std::unique_ptr<storage::LogRepair>>()> begin;
+    CopyableFunction<Result<std::unique_ptr<storage::LogRepair>>()> begin;
     // Opens the directory of the group's snapshot files. Runs on the background pool.
-    std::function<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
+    CopyableFunction<Result<std::shared_ptr<storage::Directory>>()> snapshot_files;
     // Returns the error if a sync of one of the group's directories failed.
-    std::function<std::optional<Error>()> sync_error;
+    CopyableFunction<std::optional<Error>()> sync_error;
     // The unit of the k...Ticks constants.
     Duration tick = 50 * kMillisecond;
     // The size limit for the entries in one reply.
     std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Called once, from a posted task on the reactor, when the log is complete. `repaired` is true
     // if anything was repaired.
-    std::function<void(bool repaired)> on_complete;
+    CopyableFunction<void(bool repaired)> on_complete;
   };
   explicit LogRepairer(Deps deps);
 
@@ -146,8 +146,9 @@ class LogRepairer {
   // names that the repair uses. Waits for that thread, then begins.
   void wait_for_preallocation();
   // Runs `step` on the repair, then continues until something is missing.
-  void work(std::move_only_function<Result<void>(storage::LogRepair&)> step);
-  void run(Work work, std::function<void(const Result<void>&)> then, Pool pool = Pool::kBackground);
+  void work(MoveOnlyFunction<Result<void>(storage::LogRepair&)> step);
+  void run(Work work, CopyableFunction<void(const Result<void>&)> then,
+           Pool pool = Pool::kBackground);
   void on_work_done(const Result<void>& outcome);
   // Removes the items that could put an uncommitted entry before a hole.
   void drop_unverifiable(net::RepairReply& reply) const;

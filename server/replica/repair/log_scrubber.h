@@ -4,11 +4,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -51,9 +51,9 @@ class LogScrubber {
     storage::Directory& directory;
     ScrubRate pace;
     // False while the feature level does not allow that file.
-    std::function<bool()> may_save;
+    CopyableFunction<bool()> may_save;
     // The log is corrupt, or cannot be read.
-    std::function<void(const Error&)> on_corruption;
+    CopyableFunction<void(const Error&)> on_corruption;
   };
   explicit LogScrubber(Deps deps);
 

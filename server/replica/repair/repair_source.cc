@@ -1,7 +1,6 @@
 #include "server/replica/repair/repair_source.h"
 
 #include <algorithm>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -10,6 +9,7 @@
 
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/output.h"
@@ -157,7 +157,7 @@ void RepairSource::serve_log_end(net::RepairReply reply) {
 }
 
 void RepairSource::read(net::RepairReply reply,
-                        std::move_only_function<Result<void>(net::RepairReply&)> fill) {
+                        MoveOnlyFunction<Result<void>(net::RepairReply&)> fill) {
   busy_.insert(reply.to);
   auto out = std::make_shared<net::RepairReply>(std::move(reply));
   auto outcome = std::make_shared<Result<void>>();

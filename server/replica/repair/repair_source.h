@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <set>
 
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
 #include "server/base/env.h"
@@ -56,15 +56,15 @@ class RepairSource {
     const raft::Core& core;
     // Returns the last applied entry. The core's commit index would not do: it can cover entries
     // that have yet to replace those of a deposed leader in `log`.
-    std::function<Index()> applied;
+    CopyableFunction<Index()> applied;
     std::size_t chunk_bytes = net::kRepairChunkBytes;
     // Confirms with a majority that this replica still leads, then calls the callback (ReadIndex).
-    std::function<void(ReadWaiters::Callback)> confirm;
+    CopyableFunction<void(ReadWaiters::Callback)> confirm;
     // Called if this replica's own log turns out to be unreadable.
-    std::function<void(const Error&)> on_corruption;
+    CopyableFunction<void(const Error&)> on_corruption;
     // Called if a member needs a snapshot file at this index or later and there is none. The
     // replica writes a new one if it has applied the entry.
-    std::function<void(Index)> need_snapshot_file;
+    CopyableFunction<void(Index)> need_snapshot_file;
   };
   explicit RepairSource(Deps deps);
 
@@ -76,7 +76,7 @@ class RepairSource {
   void serve(const net::RepairRequest& request, net::RepairReply reply);
   void serve_log_end(net::RepairReply reply);
   // Runs `fill` on the pool, then sends `reply`.
-  void read(net::RepairReply reply, std::move_only_function<Result<void>(net::RepairReply&)> fill);
+  void read(net::RepairReply reply, MoveOnlyFunction<Result<void>(net::RepairReply&)> fill);
   template <class Reply>
   void send(Reply reply);
 

@@ -5,13 +5,13 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "storage/format/log_position.h"
@@ -48,14 +48,14 @@ class SnapshotFetcher {
     std::uint64_t recovery = 0;
     Env& env;
     // Opens the directory of the group's snapshot files. Runs on the background pool.
-    std::function<Result<std::shared_ptr<storage::Directory>>()> directory;
+    CopyableFunction<Result<std::shared_ptr<storage::Directory>>()> directory;
     // Runs work on that pool, one task at a time. `then` is not called if the owner stops first.
-    std::function<void(Work, std::function<void(const Result<void>&)> then)> run;
+    CopyableFunction<void(Work, CopyableFunction<void(const Result<void>&)> then)> run;
     // Either `done` or `failed` is called once for each begin(), never during it. `done` receives
     // the position of the fetched file, or nothing if no member has one.
-    std::function<void(const std::optional<storage::LogPosition>&)> done;
+    CopyableFunction<void(const std::optional<storage::LogPosition>&)> done;
     // The snapshot file cannot be stored on this node (kNoSpace, kIo).
-    std::function<void(const Error&)> failed;
+    CopyableFunction<void(const Error&)> failed;
   };
   explicit SnapshotFetcher(Deps deps);
 

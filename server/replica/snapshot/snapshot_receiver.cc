@@ -4,7 +4,6 @@
 #include <bit>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -18,6 +17,7 @@
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "raft/config_history.h"
 #include "server/base/env.h"
@@ -280,7 +280,7 @@ bool SnapshotReceiver::retries(const Error& error) {
   return ++space_retries_ <= kSpaceRetriesMax;
 }
 
-void SnapshotReceiver::run(Work work, std::function<void()> then, Pool pool) {
+void SnapshotReceiver::run(Work work, CopyableFunction<void()> then, Pool pool) {
   busy_ = true;
   compressing_ = pool == Pool::kIdle;
   deps_.env.run(pool, std::move(work),

@@ -10,7 +10,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +19,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
 #include "server/base/state_machine.h"
@@ -82,12 +82,12 @@ class SnapshotReceiver {
     const Checkpoints& checkpoints;
     // Called on the reactor when the whole snapshot has been received and verified. During this
     // call the replica may call accept(); otherwise the staged log is kept.
-    std::function<void(const net::SnapshotOffer&)> ready;
+    CopyableFunction<void(const net::SnapshotOffer&)> ready;
     // Returns the feature level that this node may write.
-    std::function<FeatureLevel()> feature_level;
+    CopyableFunction<FeatureLevel()> feature_level;
     // Called with the snapshot's state, at most once for an offer, if the disk is full. `shared` is
     // the local entry that the staged log continues.
-    std::function<void(const StatePairs&, const net::SnapshotOffer&, LogId shared)> make_room;
+    CopyableFunction<void(const StatePairs&, const net::SnapshotOffer&, LogId shared)> make_room;
   };
   explicit SnapshotReceiver(Deps deps);
 
@@ -155,7 +155,7 @@ class SnapshotReceiver {
   void send(net::SnapshotPull pull);
   void begin_at(const storage::LogPosition& after);
   // Runs `work` on the staged files, then `then`. Gives up if `work` fails.
-  void run(Work work, std::function<void()> then, Pool pool = Pool::kBackground);
+  void run(Work work, CopyableFunction<void()> then, Pool pool = Pool::kBackground);
   // Returns true if the step that has failed with `error` is to be repeated by tick().
   [[nodiscard]] bool retries(const Error& error);
   void make_room();

@@ -10,7 +10,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,6 +18,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/snapshot_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/core.h"
@@ -93,14 +93,14 @@ class SnapshotSender {
     TransferRateLimiter& pace;
     // Called to request a new snapshot file if there is none, or if the log does not reach the
     // newest one.
-    std::function<void()> need_snapshot_file;
+    CopyableFunction<void()> need_snapshot_file;
     // Called when a transfer has failed. The replica tells the core (Core::on_snapshot_sent), which
     // retries.
-    std::function<void(const raft::SendSnapshot&)> failed;
+    CopyableFunction<void(const raft::SendSnapshot&)> failed;
     // Called if the log is corrupt, in which case this replica must not lead any longer.
-    std::function<void(const Error&)> on_corruption;
+    CopyableFunction<void(const Error&)> on_corruption;
     // Returns the feature level that this node may write.
-    std::function<FeatureLevel()> feature_level;
+    CopyableFunction<FeatureLevel()> feature_level;
   };
   explicit SnapshotSender(Deps deps);
 
@@ -176,10 +176,10 @@ class SnapshotSender {
   const Checkpoints& checkpoints_;
   const std::size_t chunk_bytes_;
   TransferRateLimiter& pace_;
-  std::function<void()> need_snapshot_file_;
-  std::function<void(const raft::SendSnapshot&)> failed_;
-  std::function<void(const Error&)> corrupt_;
-  std::function<FeatureLevel()> feature_level_;
+  CopyableFunction<void()> need_snapshot_file_;
+  CopyableFunction<void(const raft::SendSnapshot&)> failed_;
+  CopyableFunction<void(const Error&)> corrupt_;
+  CopyableFunction<FeatureLevel()> feature_level_;
   ReplicaId self_;
   // See kPauseAfterTransfer.
   std::map<ReplicaId, MonotonicTime> paused_until_;

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +14,7 @@
 
 #include "net/proto/commands.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/state/meta/meta_state.h"
@@ -184,7 +184,7 @@ void AuditOutbox::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void AuditOutbox::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   if (used_) visit(kKey, record());
   for (const auto& [number, event] : events_) visit(audit_event_key(number), event);
 }

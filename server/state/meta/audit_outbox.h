@@ -12,7 +12,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -20,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/node/state_store.h"
@@ -79,7 +79,7 @@ class AuditOutbox {
 
   // As in StateMachine.
   void take_changes(std::vector<storage::StateWrite>& writes);
-  void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
+  void for_each(const CopyableFunction<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<void> restore(std::string_view key, std::string_view value);
 
  private:

@@ -21,6 +21,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/node/state_store.h"
 
@@ -110,8 +111,8 @@ class DocumentTable {
  public:
   // A document is saved under this prefix, its kind as a digit, and its ID.
   static constexpr char kPrefix = 'd';
-  using Visitor = std::function<void(std::string_view key, std::string_view value)>;
-  using Exists = std::function<bool(std::string_view name)>;
+  using Visitor = CopyableFunction<void(std::string_view key, std::string_view value)>;
+  using Exists = CopyableFunction<bool(std::string_view name)>;
 
   // `now` is the append time of the command's entry, and the document's kind must be valid. Changes
   // nothing on failure: kInvalidArgument, or kOffsetMismatch if the document has changed since it

@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -21,6 +20,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -276,7 +276,7 @@ std::vector<storage::StateWrite> MetaState::take_changes() {
 }
 
 void MetaState::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   visit(kClusterKey, cluster_record());
   documents_.for_each(visit);
   for (const auto& [group, route] : map_.groups()) visit(group_key(group), group_record(route));

@@ -45,6 +45,7 @@
 #include "net/routing/routing_table.h"
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -206,7 +207,7 @@ class MetaState final : public StateMachine {
   // the state, and restore() loads one saved pair.
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
-  void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
+  void for_each(const CopyableFunction<void(std::string_view key, std::string_view value)>& visit)
       const override;
   Result<void> restore(std::string_view key, std::string_view value) override;
   void reset() override;

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/node/state_store.h"
 
@@ -53,7 +54,7 @@ class RuleTable {
   // RuleSet::owners is saved under kRulePrefix alone.
   static constexpr char kRulePrefix = 'l';
   static constexpr char kReceiverPrefix = 'r';
-  using Visitor = std::function<void(std::string_view key, std::string_view value)>;
+  using Visitor = CopyableFunction<void(std::string_view key, std::string_view value)>;
 
   // `now` is the append time of the command's entry. Changes nothing on failure: kInvalidArgument,
   // kAlreadyExists, kNotFound, or kOffsetMismatch if the rule has changed since it was read.

@@ -9,13 +9,13 @@
 // separately.
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 
@@ -34,7 +34,7 @@ class StreamSizeRetention {
   // A shard whose leader has not reported for this long counts as empty.
   static constexpr Duration kSilent = 15 * kSecond;
   // Returns the limit of a stream. Empty if it has none, or does not exist.
-  using LimitOf = std::function<std::optional<std::uint64_t>(StreamId)>;
+  using LimitOf = CopyableFunction<std::optional<std::uint64_t>(StreamId)>;
   // For each node, the oversized streams of which it leads a shard.
   using Decisions = std::map<ReplicaId, std::vector<net::StreamExcess>>;
 

@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <cstring>
 #include <expected>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +19,7 @@
 #include "net/proto/parse_proto.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
@@ -785,7 +785,7 @@ void UserTable::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void UserTable::for_each_sso(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   for (const auto& [name, provider] : users_.providers()) {
     visit(std::string(kProviderKeyPrefix) + name, provider_record(*provider).SerializeAsString());
   }
@@ -793,7 +793,7 @@ void UserTable::for_each_sso(
 }
 
 void UserTable::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   for (const auto& [name, user] : users_) {
     if (user.kind != UserKind::kRole) visit(user_pair_key(user), user_record(user));
   }

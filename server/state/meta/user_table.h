@@ -25,6 +25,7 @@
 
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
@@ -116,9 +117,9 @@ class UserTable {
   // keys begin with "s", and for_each() those that begin with "u".
   void take_changes(std::vector<storage::StateWrite>& writes);
   void for_each_sso(
-      const std::function<void(std::string_view key, std::string_view value)>& visit) const;
+      const CopyableFunction<void(std::string_view key, std::string_view value)>& visit) const;
   void for_each(
-      const std::function<void(std::string_view key, std::string_view value)>& visit) const;
+      const CopyableFunction<void(std::string_view key, std::string_view value)>& visit) const;
   // kCorrupt if the record cannot be read, or violates a limit.
   Result<void> restore(std::string_view key, std::string_view value);
 

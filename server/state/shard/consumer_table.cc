@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -19,6 +18,7 @@
 #include "net/proto/parse_proto.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -267,7 +267,7 @@ void ConsumerTable::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void ConsumerTable::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   for (const auto& [key, stored] : groups_) {
     visit(consumers_key_text(key), encode_consumers(stored));
   }

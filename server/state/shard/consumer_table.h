@@ -9,7 +9,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -19,6 +18,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -135,7 +135,7 @@ class ConsumerTable {
   // the pairs that changed since its last call, and for_each() visits all pairs. restore() loads
   // one pair and returns the consumer group that it has added.
   void take_changes(std::vector<storage::StateWrite>& writes);
-  void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
+  void for_each(const CopyableFunction<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<const Groups::value_type*> restore(std::string_view key,
                                                           std::string_view value);
 

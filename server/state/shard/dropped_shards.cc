@@ -1,7 +1,6 @@
 #include "server/state/shard/dropped_shards.h"
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -9,6 +8,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state_codec.h"
 #include "storage/node/state_store.h"
@@ -40,7 +40,7 @@ void DroppedShards::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void DroppedShards::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   for (const auto& [key, at] : dropped_at_)
     visit(dropped_shard_key(key), std::to_string(at.value()));
 }

@@ -4,7 +4,6 @@
 // docs/design/0010-ids-after-a-rollback.md.
 
 #include <cstddef>
-#include <functional>
 #include <map>
 #include <set>
 #include <string_view>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/node/state_store.h"
 
@@ -32,7 +32,7 @@ class DroppedShards {
   // As in StateMachine.
   [[nodiscard]] static bool owns_key(std::string_view key) { return key.starts_with('d'); }
   void take_changes(std::vector<storage::StateWrite>& writes);
-  void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
+  void for_each(const CopyableFunction<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<void> restore(std::string_view key, std::string_view value);
 
  private:

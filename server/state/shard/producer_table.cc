@@ -5,13 +5,13 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <optional>
 #include <utility>
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
 
@@ -172,7 +172,7 @@ std::optional<ProducerState> ProducerTable::find(ProducerId id) const {
 }
 
 void ProducerTable::for_each(
-    const std::function<void(ProducerId, const ProducerState&)>& visit) const {
+    const CopyableFunction<void(ProducerId, const ProducerState&)>& visit) const {
   // Content ids lie above all allocated ids.
   for (const auto& [id, session] : sessions_) visit(id, session);
   ProducerState session;

@@ -11,7 +11,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -20,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/record_batch.h"
@@ -159,7 +159,7 @@ class ProducerTable {
   [[nodiscard]] bool empty() const { return sessions_.empty() && contents_.size() == 0; }
   // Visits all remembered states, including those of content ids, in the order of their ids. A
   // state is valid only during the call.
-  void for_each(const std::function<void(ProducerId, const ProducerState&)>& visit) const;
+  void for_each(const CopyableFunction<void(ProducerId, const ProducerState&)>& visit) const;
   // An estimate of the heap memory that the table uses. Takes constant time.
   [[nodiscard]] std::size_t memory_bytes() const;
   // The highest id of a producer that was ever evicted, or nullopt if none was.

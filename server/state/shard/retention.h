@@ -5,11 +5,11 @@
 // proposes the trim. A record's append time is the time at which the leader accepted it.
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/state/shard/shard_state.h"
@@ -22,9 +22,9 @@ namespace lignum::server {
 struct RetentionView {
   // Returns the highest append time of the records that are at least this old
   // (record_age_tracker.h). Empty if unknown.
-  std::function<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
+  CopyableFunction<std::optional<WallTime>(std::int64_t age_ms)> appended_before;
   // As ShardView::first_after().
-  std::function<storage::Lookup<Offset>(WallTime)> first_after;
+  CopyableFunction<storage::Lookup<Offset>(WallTime)> first_after;
 };
 
 // Returns the first offset that is young enough to keep, or the shard's start if no record is too
@@ -51,12 +51,12 @@ struct SizeView {
   Offset next;
   // Returns the bytes of the entries from `start` up to an offset, excluding the entry that
   // contains the offset. Empty if that is currently unknown.
-  std::function<std::optional<std::uint64_t>(Offset)> bytes_below;
+  CopyableFunction<std::optional<std::uint64_t>(Offset)> bytes_below;
   // Returns the append time of the entry that contains an offset.
-  std::function<std::optional<WallTime>(Offset)> time_at;
+  CopyableFunction<std::optional<WallTime>(Offset)> time_at;
   // Returns the median of the offsets in [from, to) at which segments end, if there is one. For
   // these, bytes_below() needs no further footer.
-  std::function<std::optional<Offset>(Offset from, Offset to)> middle_segment_end =
+  CopyableFunction<std::optional<Offset>(Offset from, Offset to)> middle_segment_end =
       [](Offset, Offset) { return std::nullopt; };
 };
 

@@ -6,7 +6,6 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -20,6 +19,7 @@
 #include "net/routing/shard_moves.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -544,7 +544,7 @@ std::vector<storage::StateWrite> ShardState::take_changes() {
 }
 
 void ShardState::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   if (ages_ != RecordAgeTracker()) visit(kAgesKey, ages_.encode());
   if (compared_ != 0) visit(kComparedKey, std::to_string(compared_));
   dropped_.for_each(visit);

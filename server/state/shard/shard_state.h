@@ -10,7 +10,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -21,6 +20,7 @@
 
 #include "net/routing/shard_moves.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -213,7 +213,7 @@ class ShardState final : public StateMachine {
   // the state, and restore() loads one saved pair.
   Result<void> apply(const Entry& entry) override;
   [[nodiscard]] std::vector<storage::StateWrite> take_changes() override;
-  void for_each(const std::function<void(std::string_view key, std::string_view value)>& visit)
+  void for_each(const CopyableFunction<void(std::string_view key, std::string_view value)>& visit)
       const override;
   Result<void> restore(std::string_view key, std::string_view value) override;
   void reset() override;

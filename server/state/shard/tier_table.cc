@@ -18,6 +18,7 @@
 #include "net/proto/commands.pb.h"
 #include "net/proto/parse_proto.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/byte_order.h"
@@ -160,7 +161,7 @@ void TierTable::take_changes(std::vector<storage::StateWrite>& writes) {
 }
 
 void TierTable::for_each(
-    const std::function<void(std::string_view, std::string_view)>& visit) const {
+    const CopyableFunction<void(std::string_view, std::string_view)>& visit) const {
   if (version_ != WallTime()) visit(kTierVersionKey, big_endian_micros(to_micros(version_)));
   for (const SublistPtr& sublist : sublists_)
     visit(sublist_state_key(*sublist), sublist->SerializeAsString());

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/offset_set.h"
@@ -75,7 +75,7 @@ class TierTable {
   // As in StateMachine. The keys sort after all others of ShardState.
   [[nodiscard]] static bool owns_key(std::string_view key) { return key.starts_with('u'); }
   void take_changes(std::vector<storage::StateWrite>& writes);
-  void for_each(const std::function<void(std::string_view, std::string_view)>& visit) const;
+  void for_each(const CopyableFunction<void(std::string_view, std::string_view)>& visit) const;
   [[nodiscard]] Result<void> restore(std::string_view key, std::string_view value);
 
  private:

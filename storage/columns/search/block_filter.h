@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <string_view>
 #include <tuple>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/columns/column_reader.h"
 #include "storage/columns/file_head.h"
 #include "storage/columns/search/block_terms.h"
@@ -33,11 +33,11 @@ namespace lignum::columns {
 class BlockFilter {
  public:
   // Returns the names of the streams of rows in the open block, which the file does not store.
-  using StreamNames = std::function<Result<query::Vector>(query::Selection, query::Arena&)>;
+  using StreamNames = CopyableFunction<Result<query::Vector>(query::Selection, query::Arena&)>;
 
   // `reader` and `values` must outlive the filter. `is_overdue` is as for ColumnSearch.
   BlockFilter(const ColumnReader& reader, BlockValues& values, StreamNames streams,
-              std::function<bool()> is_overdue)
+              CopyableFunction<bool()> is_overdue)
       : values_(values),
         streams_(std::move(streams)),
         is_overdue_(std::move(is_overdue)),
@@ -81,7 +81,7 @@ class BlockFilter {
 
   BlockValues& values_;
   const StreamNames streams_;
-  const std::function<bool()> is_overdue_;
+  const CopyableFunction<bool()> is_overdue_;
   std::size_t unchecked_bytes_ = 0;
   KeyFilter keys_;
   RunValues run_values_;

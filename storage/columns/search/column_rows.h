@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/columns/block_header.h"
 #include "storage/columns/column_reader.h"
@@ -37,7 +38,7 @@ class ColumnRows final : public query::RowBlock {
   using Selection = query::Selection;
 
   // The arguments are as for ColumnSearch. `reader` must outlive this object.
-  ColumnRows(const ColumnReader& reader, MemoryCheck memory, std::function<bool()> is_overdue)
+  ColumnRows(const ColumnReader& reader, MemoryCheck memory, CopyableFunction<bool()> is_overdue)
       : values_(reader, std::move(memory)),
         filter_(reader, values_, std::bind_front(&ColumnRows::stream_names, this),
                 std::move(is_overdue)) {}

@@ -16,6 +16,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -156,7 +157,7 @@ bool has_current_rules(const ColumnReader& reader) {
 }
 
 ColumnSearch::ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
-                           MemoryCheck memory, std::function<bool()> is_overdue)
+                           MemoryCheck memory, CopyableFunction<bool()> is_overdue)
     : reader_(std::move(reader)),
       query_(std::move(query)),
       rows_(std::make_unique<ColumnRows>(*reader_, std::move(memory), std::move(is_overdue))) {}

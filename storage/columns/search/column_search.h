@@ -12,7 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -92,7 +92,7 @@ class ColumnSearch {
   // A slow pattern can take minutes for one block. If `is_overdue` is set, a filter that examines
   // much text polls it, and fails with kTimeout, so that the caller can go on batch by batch.
   ColumnSearch(std::shared_ptr<const ColumnReader> reader, query::Query query,
-               MemoryCheck memory = {}, std::function<bool()> is_overdue = {});
+               MemoryCheck memory = {}, CopyableFunction<bool()> is_overdue = {});
   ColumnSearch(const ColumnSearch&) = delete;
   ColumnSearch& operator=(const ColumnSearch&) = delete;
   ~ColumnSearch();

@@ -14,6 +14,7 @@
 
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/arena.h"
@@ -352,7 +353,7 @@ void Aggregator::write_state(StateWriter& out) const {
 }
 
 Result<std::vector<Aggregator::Group>> Aggregator::merge_state(
-    StateReader& in, const std::function<std::int64_t(std::int64_t)>& retag) {
+    StateReader& in, const CopyableFunction<std::int64_t(std::int64_t)>& retag) {
   // With the least size of a group, a short state cannot make the arrays large.
   std::vector<std::uint64_t> rows(in.length(3 + cells_ + 2 * measures_.size()));
   // Consecutive groups mostly have the same tag, and `retag` may have to consult a time zone.

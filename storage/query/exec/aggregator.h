@@ -5,7 +5,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -14,6 +13,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/count_types.h"
 #include "storage/query/decimal_sum.h"
 #include "storage/query/exec/arena.h"
@@ -77,7 +77,7 @@ class Aggregator {
   // for each of its groups. `retag` translates each tag, which may be any number, and may return
   // kSkip. After an error of StateReader::check(), this object must not be used again.
   [[nodiscard]] Result<std::vector<Group>> merge_state(
-      StateReader& in, const std::function<std::int64_t(std::int64_t)>& retag);
+      StateReader& in, const CopyableFunction<std::int64_t(std::int64_t)>& retag);
 
   // Keeps the groups that are their own target, in their order. The rows and numbers of any other
   // group move to its target, which must be kept, or are dropped if that is KeyTable::kNone.

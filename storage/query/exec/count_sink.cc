@@ -4,7 +4,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -12,6 +11,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
@@ -189,8 +189,8 @@ Counts CountSink::state() const {
   return counts;
 }
 
-Result<void> CountSink::merge(const Counts& counts,
-                              const std::function<std::optional<WallTime>(WallTime)>& interval_of) {
+Result<void> CountSink::merge(
+    const Counts& counts, const CopyableFunction<std::optional<WallTime>(WallTime)>& interval_of) {
   const auto retag = [&](std::int64_t tag) {
     const auto start = interval_of(
         std::clamp(wall_time(tag), WallTime(-2 * kCountedTimeMax), WallTime(kCountedTimeMax)));

@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/query/count_types.h"
@@ -60,7 +61,7 @@ class CountSink final : public Sink {
   // Adds counts of either form. `interval_of` returns the interval under which a time is counted,
   // or nothing to drop its groups. After kProtocol, this object must not be used again.
   [[nodiscard]] Result<void> merge(
-      const Counts& counts, const std::function<std::optional<WallTime>(WallTime)>& interval_of);
+      const Counts& counts, const CopyableFunction<std::optional<WallTime>(WallTime)>& interval_of);
 
   // The keys are those of CountKey.
   [[nodiscard]] Aggregator& groups() { return groups_; }

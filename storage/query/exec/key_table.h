@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <span>
 #include <string>
@@ -12,6 +11,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/exec/arena.h"
 #include "storage/query/exec/vector.h"
 
@@ -41,7 +41,7 @@ class KeyTable {
     std::span<const Vector> cells = {};
   };
   // Receives the size of the keys that are built next.
-  using Admit = std::function<Result<void>(std::size_t bytes)>;
+  using Admit = CopyableFunction<Result<void>(std::size_t bytes)>;
 
   // Returns the number of the key, which must not point into this table.
   std::uint32_t insert(Key key);

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -12,6 +11,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -182,7 +182,7 @@ class RowBlock {
   }
 
  protected:
-  using RecordFunction = std::function<std::optional<std::string>(const ReadRecord&)>;
+  using RecordFunction = CopyableFunction<std::optional<std::string>(const ReadRecord&)>;
   // Applies `get` to each record().
   [[nodiscard]] Result<Vector> values_in_records(Selection rows, const RecordFunction& get);
 };

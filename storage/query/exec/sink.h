@@ -3,13 +3,13 @@
 // The receiver of the rows that a scan has selected. Counts, pipelines and LogQL compile to one.
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/row_block.h"
@@ -56,6 +56,6 @@ class Sink {
 
 // Creates empty sinks for one compiled query. They may refer to the function, and must not outlive
 // it.
-using SinkFactory = std::function<std::unique_ptr<Sink>()>;
+using SinkFactory = CopyableFunction<std::unique_ptr<Sink>()>;
 
 }  // namespace lignum::query

@@ -22,11 +22,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
 #include "storage/query/count_types.h"
@@ -101,7 +101,7 @@ class PipelineExecutor final : public Sink {
 
   // The stages refer to its specs.
   const Pipeline pipeline_;
-  const std::function<Result<void>(std::size_t)> on_memory_;
+  const CopyableFunction<Result<void>(std::size_t)> on_memory_;
   std::size_t reported_bytes_ = 0;
   // For the blocks that push() builds.
   Arena arena_;

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/query/count_aggregation.h"
 #include "storage/query/exec/vector.h"
 #include "storage/query/lexer.h"
@@ -32,7 +33,7 @@ constexpr std::size_t kMathTermsMax = 64;
 // Recursive descent over the text: sum > product > term.
 class MathParser {
  public:
-  MathParser(QueryLexer& in, const std::function<Result<Operand>()>& take_operand)
+  MathParser(QueryLexer& in, const CopyableFunction<Result<Operand>()>& take_operand)
       : in_(in), take_operand_(take_operand) {}
 
   Result<MathSpec> run() {
@@ -132,7 +133,7 @@ class MathParser {
   }
 
   QueryLexer& in_;
-  const std::function<Result<Operand>()>& take_operand_;
+  const CopyableFunction<Result<Operand>()>& take_operand_;
   MathSpec spec_;
   std::size_t terms_ = 0;
 };
@@ -146,7 +147,8 @@ double apply_sign(char sign, double left, double right) {
 
 }  // namespace
 
-Result<MathSpec> parse_math(QueryLexer& in, const std::function<Result<Operand>()>& take_operand) {
+Result<MathSpec> parse_math(QueryLexer& in,
+                            const CopyableFunction<Result<Operand>()>& take_operand) {
   return MathParser(in, take_operand).run();
 }
 

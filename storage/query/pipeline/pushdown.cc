@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/format/compression.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/record_rows.h"
@@ -139,7 +140,7 @@ std::string stage_filter_request(const Pipeline& pipeline) {
   return filtering_stages(pipeline).empty() ? "" : stage_filter_prefix() + pipeline.stage_text();
 }
 
-std::function<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
+CopyableFunction<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
     std::string_view request, const MemoryCheck& charge) {
   const std::string prefix = stage_filter_prefix();
   if (!request.starts_with(prefix)) return nullptr;

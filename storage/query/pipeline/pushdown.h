@@ -3,12 +3,12 @@
 // Decides which part of a pipeline (pipeline.h) the nodes run, so that they send groups instead of
 // records. See docs/design/0020-search.md.
 
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "storage/format/compression.h"
 #include "storage/query/count_types.h"
 #include "storage/query/exec/row_block.h"
@@ -39,7 +39,7 @@ namespace lignum::query {
 // Returns a function that selects the rows of a block which the client needs, or null if `request`
 // is not one of stage_filter_request(). It fails like the block, and must outlive the search.
 // `charge` receives the size of the parsed stages once. If it refuses, the result is null too.
-[[nodiscard]] std::function<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
+[[nodiscard]] CopyableFunction<Result<Selection>(RowBlock&, Selection)> make_stage_filter(
     std::string_view request, const MemoryCheck& charge = {});
 
 }  // namespace lignum::query

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,6 +12,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/format/decoded_record.h"
@@ -37,7 +37,7 @@ struct PipelineOptions {
   std::size_t bytes_max = kBytesMax;
   // Optional. Receives an estimate of the executor's memory when that has changed by 64 KiB, and
   // before a stage processes a large row. An error ends the pipeline.
-  std::function<Result<void>(std::size_t bytes)> on_memory = nullptr;
+  CopyableFunction<Result<void>(std::size_t bytes)> on_memory = nullptr;
 };
 
 // What the user should know about a result. Each text is one sentence.

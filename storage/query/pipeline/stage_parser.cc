@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "storage/format/feature_level.h"
 #include "storage/query/capture_pattern.h"
@@ -673,7 +674,7 @@ class StageParser {
   }
 
   // Consumes items that are separated by commas, and optionally enclosed in parentheses.
-  Result<void> list(const std::function<Result<void>()>& item) {
+  Result<void> list(const CopyableFunction<Result<void>()>& item) {
     const bool is_enclosed = take_sign('(');
     std::size_t items = 0;
     do {

@@ -21,7 +21,6 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <ios>
 #include <map>
 #include <optional>
@@ -38,6 +37,7 @@
 #include "cli/agent/log_file.h"
 #include "net/client/client.h"
 #include "raft/base/check.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "storage/format/record_fields.h"
 #include "tests/support/temporary_directory.h"
@@ -112,7 +112,7 @@ class SimulatedDirectory {
   // NOLINTEND(misc-include-cleaner)
 
   static inline SimulatedDirectory* current = nullptr;
-  std::function<void()> on_call;
+  CopyableFunction<void()> on_call;
   std::int64_t now_ns = 1'800'000'000'000 * kMs;
 
  private:
@@ -275,7 +275,7 @@ class Simulation {
 
   const Rotation rotation_;
   const std::string log_ = directory.path() / "app.log";
-  std::deque<std::function<void()>> steps_;
+  std::deque<CopyableFunction<void()>> steps_;
   int lines_ = 0;
   int rotated_ = 0;
   std::map<std::string, int> owed_;

@@ -6,7 +6,6 @@
 
 #include <atomic>
 #include <fstream>
-#include <functional>
 #include <ios>
 #include <memory>
 #include <optional>
@@ -27,6 +26,7 @@
 #include "cli/output/terminal.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "tests/cli/fake_client.h"
 #include "tests/support/temporary_directory.h"
@@ -40,7 +40,7 @@ struct CommandResult {
 };
 
 // Calls `action` with a terminal, and captures standard output and standard error.
-inline CommandResult capture_output(const std::function<Outcome(Terminal&)>& action) {
+inline CommandResult capture_output(const CopyableFunction<Outcome(Terminal&)>& action) {
   testing::internal::CaptureStdout();
   testing::internal::CaptureStderr();
   Outcome outcome = [&] {

@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <cstdlib>
 #include <filesystem>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <set>
@@ -24,6 +23,7 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/client/client.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "storage/io/sleep.h"
@@ -138,7 +138,7 @@ class Disaster : public testing::Test {
     }
     return names;
   }
-  static bool wait_for(const std::function<bool()>& is_so) {
+  static bool wait_for(const CopyableFunction<bool()>& is_so) {
     const auto end = std::chrono::steady_clock::now() + kPatience;
     for (; std::chrono::steady_clock::now() < end;
          interruptible_sleep(std::chrono::milliseconds(100))) {

@@ -8,12 +8,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <span>
 #include <string>
 
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
+#include "raft/base/function.h"
 #include "storage/format/byte_order.h"
 
 namespace lignum::cluster::compressed_segment_test {
@@ -23,7 +23,7 @@ namespace fs = std::filesystem;
 using testing::HasSubstr;
 
 // Sleeps between polls, because compression runs at a low priority.
-bool eventually(Node& node, const std::function<bool()>& condition) {
+bool eventually(Node& node, const CopyableFunction<bool()>& condition) {
   const auto end = std::chrono::steady_clock::now() + 4 * kPatience;
   while (!condition()) {
     if (std::chrono::steady_clock::now() > end) return false;

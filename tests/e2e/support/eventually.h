@@ -3,14 +3,14 @@
 // Waits for a condition that depends on other processes.
 
 #include <chrono>
-#include <functional>
 
 #include "jepsen/live/process.h"
+#include "raft/base/function.h"
 
 namespace lignum::cluster {
 
 // Evaluates `condition` without a pause until it holds. Returns false after kPatience.
-[[nodiscard]] inline bool eventually(const std::function<bool()>& condition) {
+[[nodiscard]] inline bool eventually(const CopyableFunction<bool()>& condition) {
   const auto end = std::chrono::steady_clock::now() + kPatience;
   while (!condition()) {
     if (std::chrono::steady_clock::now() > end) return false;

@@ -5,13 +5,13 @@
 #include <gtest/gtest.h>
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_builder.h"
@@ -23,7 +23,7 @@ inline constexpr ShardKey kShard{.stream = StreamId(1), .shard = ShardNumber(0)}
 inline constexpr Moment kLate = 1'000'000;
 
 // Returns false if the mutation does not apply to the history; the caller then tries another seed.
-using HistoryMutator = std::function<bool(Random&, HistoryDraft&)>;
+using HistoryMutator = CopyableFunction<bool(Random&, HistoryDraft&)>;
 
 struct Mutation {
   const char* name;

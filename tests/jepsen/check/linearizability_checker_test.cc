@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <iterator>
 #include <optional>
 #include <utility>
@@ -16,6 +15,7 @@
 
 #include "jepsen/check/history.h"
 #include "jepsen/check/violation.h"
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/types.h"
 #include "tests/jepsen/check/history_builder.h"
@@ -24,7 +24,7 @@
 namespace lignum::jepsen::linearizability_checker_test {
 namespace {
 
-void in_every_log(HistoryDraft& draft, const std::function<void(Values&)>& change) {
+void in_every_log(HistoryDraft& draft, const CopyableFunction<void(Values&)>& change) {
   for (auto& [replica, log] : draft.logs) change(log.values);
 }
 
@@ -38,7 +38,7 @@ DraftRead* pick_exact(Random& random, HistoryDraft& draft) {
 }
 
 // Returns a mutator that changes the end of every log, from an acknowledged record on.
-HistoryMutator from_one_record(const std::function<void(Values&)>& change) {
+HistoryMutator from_one_record(const CopyableFunction<void(Values&)>& change) {
   return with(pick_ok, [change](HistoryDraft& draft, const Append& append) {
     const std::size_t at = *kept(draft, *append.offset);
     in_every_log(draft, [&](Values& values) {

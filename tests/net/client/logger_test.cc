@@ -13,7 +13,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -29,6 +28,7 @@
 #include "net/client/logger/log_record_encoding.h"
 #include "net/client/logger/sinks.h"
 #include "net/client/logger/spdlog_sink.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/types.h"
 #include "storage/format/level.h"
@@ -84,7 +84,7 @@ LoggerOptions options_for(const ModelNode& node) {
 // Collects a logger's on_error messages.
 class ErrorRecorder {
  public:
-  std::function<void(const std::string&)> listener() {
+  CopyableFunction<void(const std::string&)> listener() {
     return [this](const std::string& sentence) {
       const MutexLock lock(mutex_);
       sentences_.push_back(sentence);

@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <utility>
 #include <vector>
 
 #include <gtest/gtest.h>
 
+#include "raft/base/function.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -23,7 +23,7 @@ constexpr WallTime kNow{1'000'000 * kHour};
 
 // The append times of each shard's records, indexed by offset.
 using Logs = std::vector<std::vector<WallTime>>;
-using Passes = std::function<bool(std::size_t shard, std::uint64_t offset)>;
+using Passes = CopyableFunction<bool(std::size_t shard, std::uint64_t offset)>;
 
 bool everything(std::size_t /*shard*/, std::uint64_t /*offset*/) { return true; }
 
@@ -53,7 +53,8 @@ struct Place {
   auto operator<=>(const Place&) const = default;
 };
 
-std::vector<Place> merged(const Logs& logs, const std::function<std::uint64_t(std::size_t)>& from) {
+std::vector<Place> merged(const Logs& logs,
+                          const CopyableFunction<std::uint64_t(std::size_t)>& from) {
   std::vector<Place> places;
   for (std::size_t shard = 0; shard < logs.size(); ++shard) {
     for (std::uint64_t offset = from(shard); offset < logs[shard].size(); ++offset) {

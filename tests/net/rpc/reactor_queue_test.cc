@@ -10,13 +10,13 @@
 #include <boost/asio/steady_timer.hpp>
 #include <chrono>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "net/rpc/event_loop_pool.h"
+#include "raft/base/function.h"
 
 namespace lignum::net::reactor_queue_test {
 namespace {
@@ -41,7 +41,7 @@ TEST(ReactorQueue, ReadyHandlersRunBeforeTheTasksThatTheyPost) {
 TEST(ReactorQueue, LongChainYieldsToOtherHandlers) {
   boost::asio::io_context io(1);
   int steps = 0;
-  std::function<void()> step;
+  CopyableFunction<void()> step;
   step = [&] {
     if (++steps < 100) ReactorQueue::of(io).post(step);
   };

@@ -6,17 +6,17 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
-#include <functional>
 #include <future>
 #include <string>
 
 #include "net/rpc/event_loop_pool.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::net::stall_watch_test {
 namespace {
 
-void use_cpu_until(const std::function<bool()>& done) {
+void use_cpu_until(const CopyableFunction<bool()>& done) {
   const auto deadline = std::chrono::steady_clock::now() + 30 * kSecond;
   while (!done() && std::chrono::steady_clock::now() < deadline) {
   }
@@ -46,7 +46,7 @@ TEST(StallWatch, IgnoresShortTurnsAndTimeWithoutCpu) {
     const auto end = std::chrono::steady_clock::now() + 400 * kMillisecond;
     std::promise<void> finished;
     const std::future<void> result = finished.get_future();
-    std::function<void()> repeat = [&] {
+    CopyableFunction<void()> repeat = [&] {
       if (std::chrono::steady_clock::now() >= end) return finished.set_value();
       reactors.post(0, repeat);
     };

@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -22,6 +21,7 @@
 #include "net/tls/tls_session.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "tests/net/tls_fixture.h"
@@ -149,7 +149,7 @@ class TlsSessionTest : public testing::Test {
   const TlsClient dialler_{PeerKeys{keys_of('a')->public_key()}};
   InnerSessionState inside_;
   const SessionFactory sessions_ = server_.sessions(
-      [this](const ConnectionInfo& facts, const std::move_only_function<void()>& /*wake*/) {
+      [this](const ConnectionInfo& facts, const MoveOnlyFunction<void()>& /*wake*/) {
         inside_.facts = facts;
         return std::make_unique<Recorder>(inside_);
       });

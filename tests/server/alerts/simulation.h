@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -26,6 +25,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/function_ref.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -120,7 +120,7 @@ class Cluster final : public AlertStore {
 
   WallTime now = kStart;
   // Decides the outcome of each call of the store.
-  std::function<Fault()> fault = [] { return Fault::kNone; };
+  CopyableFunction<Fault()> fault = [] { return Fault::kNone; };
   std::vector<Line> lines;
   std::vector<std::string> log;
   // The first offset of `log` that is retained.
@@ -269,8 +269,8 @@ class Owner final : public OwnerAccess {
  public:
   Owner(Cluster& cluster, std::string name) : cluster_(cluster), name_(std::move(name)) {}
 
-  std::function<void()> on_pace = [] {};
-  std::function<bool()> read_fails = [] { return false; };
+  CopyableFunction<void()> on_pace = [] {};
+  CopyableFunction<bool()> read_fails = [] { return false; };
 
   net::Grant memory() override { return cluster_.memory_of(name_); }
   std::size_t free_memory() override {
@@ -328,11 +328,11 @@ class Leader {
 
   Evaluator evaluator;
   Duration clock_ahead{};
-  std::function<bool()> scan_fails = [] { return false; };
+  CopyableFunction<bool()> scan_fails = [] { return false; };
   // If false, reads of sample lines never end.
   bool reads_samples = true;
   // Returns the receiver's response.
-  std::function<std::optional<Error>(const Delivery&)> receive;
+  CopyableFunction<std::optional<Error>(const Delivery&)> receive;
 
   // Returns true if the next step has something to do.
   bool step() {

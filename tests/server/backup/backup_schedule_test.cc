@@ -12,7 +12,6 @@
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -21,6 +20,7 @@
 #include "net/backup/verify.h"
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "server/app/app.h"
 #include "server/settings/options.h"
 #include "storage/io/sleep.h"
@@ -54,7 +54,7 @@ class Schedule : public ::testing::Test {
   }
   NodeBackupStat status() { return client_->stat()->backup.value_or(NodeBackupStat()); }
   // Polls `is_so` while doing the work of logd's main thread.
-  bool wait_for(const std::function<bool()>& is_so) {
+  bool wait_for(const CopyableFunction<bool()>& is_so) {
     for (int i = 0; i < 3000; ++i, interruptible_sleep(std::chrono::milliseconds(20))) {
       app_->watch_directory();
       if (is_so()) return true;

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -32,6 +31,7 @@
 #include "net/tls/cluster_keys.h"
 #include "net/wire/call.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/random.h"
 #include "raft/base/time.h"
@@ -217,7 +217,7 @@ class BackupTest : public ClusterTest {
   jepsen::MemoryStore store;
   net::BackupOptions options;
   // Called before each request.
-  std::function<void()> meanwhile;
+  CopyableFunction<void()> meanwhile;
 };
 
 TEST_F(BackupTest, ContainsEveryRecordOnce) {

@@ -8,7 +8,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -32,6 +31,7 @@
 #include "net/wire/call.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -225,7 +225,7 @@ class PublishTest : public ClusterTest {
   std::string directory;
   net::BackupOptions options{.bundle_bytes = 400, .sublist_bundles = 3};
   net::ClusterReader reader{[this](const wire::Request& request) { return ask(request); }};
-  std::function<void()> before_publish;
+  CopyableFunction<void()> before_publish;
   bool loses_publications = false;
 };
 

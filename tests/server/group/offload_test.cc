@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -19,6 +18,7 @@
 #include "net/routing/stream_route.h"
 #include "net/wire/resource_budget.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -111,7 +111,7 @@ class OffloadTest : public ::testing::Test {
     for (int i = 0; i < records; ++i) ASSERT_EQ(try_append(), Errc{});
     clients->advance(kSettle);
   }
-  void on_leader(const std::function<void(DataGroup&)>& visit) {
+  void on_leader(const CopyableFunction<void(DataGroup&)>& visit) {
     ASSERT_TRUE(cluster->node(leader()).host().router().on_group(GroupId(1), visit));
     cluster->run();
   }

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/membership.h"
@@ -90,7 +90,7 @@ class ReplicaAllocatorTest : public ClusterTest {
     return nodes.front() == cluster.leader(kMetaGroup) ? nodes.back() : nodes.front();
   }
 
-  using Meta = std::function<void(MetaGroup&, MonotonicTime deadline, Reply<Done>)>;
+  using Meta = CopyableFunction<void(MetaGroup&, MonotonicTime deadline, Reply<Done>)>;
   // Runs a command on the metadata leader. Returns "ok" or the error message.
   std::string command(const Meta& send) {
     const auto outcome = std::make_shared<std::string>();

@@ -21,6 +21,7 @@
 #include "net/routing/shard_moves.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -329,7 +330,7 @@ class ShardProbe {
   std::uint64_t written_ = 0;
   // The append time of each record, and then a later time.
   std::array<std::int64_t, kMatrixRecords + 1> times_{};
-  std::function<ServiceReply(wire::Request, std::vector<std::byte>)> call_;
+  CopyableFunction<ServiceReply(wire::Request, std::vector<std::byte>)> call_;
   bool served_in_bulk_ = false;
 };
 

@@ -23,6 +23,7 @@
 #include "net/wire/session.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -55,7 +56,7 @@ inline testing::Cell cell_in_memory() {
 class MemoryBroker final : net::RequestHandler {
  public:
   // `node` must have started. `pass` advances time for it and the rest of its cluster.
-  MemoryBroker(testing::SimNode& node, std::function<void(Duration)> pass,
+  MemoryBroker(testing::SimNode& node, CopyableFunction<void(Duration)> pass,
                const net::ServerSession::Options& options = {})
       : pass_time(std::move(pass)),
         context{.router = node.host().router(),
@@ -68,7 +69,7 @@ class MemoryBroker final : net::RequestHandler {
 
   [[nodiscard]] std::size_t held() const { return shared->options.budgets.memory.usage().held; }
 
-  const std::function<void(Duration)> pass_time;
+  const CopyableFunction<void(Duration)> pass_time;
   // The simulated CPU clock advances by `cpu_step` whenever it is read.
   Duration cpu_time{}, cpu_step{};
   const ServiceContext context;

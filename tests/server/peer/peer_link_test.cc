@@ -7,7 +7,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -23,6 +22,7 @@
 #include "net/wire/message_framing.h"
 #include "net/wire/session.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/mutex.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
@@ -89,7 +89,7 @@ class PeerLinkTest : public testing::Test {
     options.port = 0;
     options.tls = std::make_shared<const net::TlsServer>(keys_of(cluster));
     options.for_nodes = [this](const net::ConnectionInfo& facts,
-                               const std::move_only_function<void()>& /*wake*/) {
+                               const MoveOnlyFunction<void()>& /*wake*/) {
       const MutexLock lock(mutex_);
       guest_ = facts;
       const bool refuse = wants_proof_ && !facts.encrypted;

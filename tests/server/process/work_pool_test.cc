@@ -12,7 +12,6 @@
 #include <atomic>
 #include <barrier>
 #include <fstream>
-#include <functional>
 #include <latch>
 #include <set>
 #include <string>
@@ -21,6 +20,7 @@
 #include <vector>
 
 #include "net/rpc/event_loop_pool.h"
+#include "raft/base/function.h"
 #include "tests/support/stress.h"
 
 namespace lignum::server::work_pool_test {
@@ -262,7 +262,7 @@ TEST(SerialQueue, BusyQueueDoesNotStarveOthers) {
     WorkPool pool({.threads = 1});
     SerialQueue busy(pool);
     SerialQueue other(pool);
-    std::function<void()> task = [&] {
+    CopyableFunction<void()> task = [&] {
       submitted.wait();
       if (++ran < kChunks) submit(busy, task);
     };

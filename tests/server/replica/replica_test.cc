@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,6 +14,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -66,7 +66,7 @@ class Counter final : public StateMachine {
     return writes;
   }
   void for_each(
-      const std::function<void(std::string_view, std::string_view)>& visit) const override {
+      const CopyableFunction<void(std::string_view, std::string_view)>& visit) const override {
     ++walks;
     for (const auto& [key, count] : counts) visit(key, std::to_string(count));
   }

@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "net/peer/peer_message.h"
 #include "net/peer/repair_messages.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -52,7 +52,7 @@ class SnapshotFetcherTest : public ::testing::Test {
   std::vector<net::RepairSnapshotFileRequest> asked;
   int taken = 0;
   int ended = 0;
-  std::function<void(const Result<void>&)> worked;
+  CopyableFunction<void(const Result<void>&)> worked;
   std::optional<Errc> failure;
   SnapshotFetcher fetch{
       {.group = GroupId(1),
@@ -64,7 +64,7 @@ class SnapshotFetcherTest : public ::testing::Test {
          return fail(Errc::kIo, "not looked at");
        },
        .run =
-           [this](const Work&, std::function<void(const Result<void>&)> then) {
+           [this](const Work&, CopyableFunction<void(const Result<void>&)> then) {
              ++taken;
              worked = std::move(then);
            },

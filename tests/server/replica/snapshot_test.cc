@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <span>
@@ -22,6 +21,7 @@
 #include "net/proto/client.pb.h"
 #include "net/routing/stream_route.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -666,7 +666,7 @@ struct ColumnScenario : SnapshotScenario {
     });
   }
 
-  std::function<bool(storage::ColumnFilePart&)> delivers = [](auto&) { return true; };
+  CopyableFunction<bool(storage::ColumnFilePart&)> delivers = [](auto&) { return true; };
   // The last index of each file that has begun to arrive.
   std::vector<Index> files;
 };

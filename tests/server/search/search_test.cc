@@ -9,7 +9,6 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -23,6 +22,7 @@
 
 #include "net/client/client.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -500,11 +500,11 @@ struct IndexLimit {
 
   const char* name = "";
   std::size_t limit = 0;
-  std::function<std::vector<Made>(std::size_t size)> records;
+  CopyableFunction<std::vector<Made>(std::size_t size)> records;
 };
 
 std::vector<Made> with_values(std::size_t count,
-                              const std::function<std::string(std::size_t)>& value) {
+                              const CopyableFunction<std::string(std::size_t)>& value) {
   std::vector<Made> records;
   records.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {

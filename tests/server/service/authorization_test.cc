@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +19,7 @@
 #include "net/proto/client.pb.h"
 #include "net/wire/client_credentials.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "server/access/access_table.h"
@@ -64,7 +64,7 @@ enum class RequiredPermission : std::uint8_t {
 };
 
 // Fills in the request for a stream.
-using Fill = std::function<void(wire::Request&, const std::string& name, std::uint64_t id)>;
+using Fill = CopyableFunction<void(wire::Request&, const std::string& name, std::uint64_t id)>;
 
 struct Kind {
   RequiredPermission asks;
@@ -388,7 +388,7 @@ TEST_F(Access, EnforcesPermissionMatrixAlsoAfterRestart) {
 TEST_F(Access, SingleSignOnRequestsNeedAnAdministratorOrANode) {
   prepare();
   prepare_roles();
-  using Change = std::function<void(wire::UsersRequest&)>;
+  using Change = CopyableFunction<void(wire::UsersRequest&)>;
   const auto refuses = [this](const Caller& caller, const Change& fill) {
     wire::Request request;
     fill(*request.mutable_users());

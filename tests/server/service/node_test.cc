@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include "jepsen/sim/env/sim_disk.h"
 #include "net/proto/client.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -303,7 +303,7 @@ TEST_F(NodeTest, ShardsFollowTheRetentionOfTheirStream) {
   const auto stream = create("app");
   const ShardKey shard{.stream = StreamId(stream), .shard = ShardNumber(1)};
   const GroupId group = group_of(stream, 1);
-  const auto on_group = [&](std::function<void(DataGroup&)> use) {
+  const auto on_group = [&](CopyableFunction<void(DataGroup&)> use) {
     ASSERT_TRUE(node->host().router().on_group(group, std::move(use)));
     node->world.run();
   };
@@ -347,7 +347,7 @@ TEST_F(NodeTest, DeletingAStreamUnderLoadHaltsNothing) {
     int sent = 0;
     int answered = 0;
     // Another one after about every flush of the node.
-    std::function<void()> again = [&] {
+    CopyableFunction<void()> again = [&] {
       if (sent++ == kAppends) return;
       const auto asked = node->host().router().on_group(group, [&](DataGroup& leader) {
         Payload batch(make_batch(1, {}));

@@ -5,13 +5,13 @@
 
 #include <gtest/gtest.h>
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/format/log_position.h"
 #include "storage/io/file.h"
@@ -46,7 +46,7 @@ struct SampleLog {
   LogPosition last;
 };
 
-using Source = std::function<Result<std::vector<RetainedItem>>(const MissingRange&)>;
+using Source = CopyableFunction<Result<std::vector<RetainedItem>>(const MissingRange&)>;
 
 // Serves repair requests from an intact log, in small chunks.
 class IntactSource {

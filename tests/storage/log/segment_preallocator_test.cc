@@ -7,13 +7,13 @@
 #include <algorithm>
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/types.h"
 #include "storage/io/file.h"
 #include "storage/log/manifest.h"
@@ -73,8 +73,8 @@ class Bench {
 
  private:
   struct Job {
-    std::move_only_function<Result<void>()> work;
-    std::move_only_function<void(Result<void>)> done;
+    MoveOnlyFunction<Result<void>()> work;
+    MoveOnlyFunction<void(Result<void>)> done;
   };
   jepsen::SimDisk disk_;
   std::unique_ptr<Directory> directory_ = disk_.root();

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -19,6 +18,7 @@
 
 #include "jepsen/sim/env/sim_disk.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -562,8 +562,8 @@ TEST(SegmentedPreallocation, StartsNoJobAfterStop) {
   for (const bool stopped : {false, true}) {
     SimDisk disk;
     struct Job {
-      std::move_only_function<Result<void>()> work;
-      std::move_only_function<void(Result<void>)> done;
+      MoveOnlyFunction<Result<void>()> work;
+      MoveOnlyFunction<void(Result<void>)> done;
     };
     std::deque<Job> jobs;
     LogFixture world(disk.root(), 1);

@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -17,6 +16,7 @@
 
 #include "net/routing/routing_table.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -70,10 +70,10 @@ class Compactor {
     ShardStore& store;
     ShardReader& reader;
     const AgeTracker& ages;
-    std::function<Result<LogId>(Payload, EntryUse)> propose;
-    std::function<void(AppendRequest, Reply<AppendOutcome>)> append;
+    CopyableFunction<Result<LogId>(Payload, EntryUse)> propose;
+    CopyableFunction<void(AppendRequest, Reply<AppendOutcome>)> append;
     // Compares the group's shards with the cluster metadata.
-    std::function<void()> reconcile;
+    CopyableFunction<void()> reconcile;
   };
 
   explicit Compactor(Deps deps);

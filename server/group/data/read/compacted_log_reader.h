@@ -5,11 +5,11 @@
 // shard, the compacted log. Callers see only the batches in the chunks, with their original offsets
 // and append times (the times at which the leader accepted them).
 
-#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -71,7 +71,7 @@ struct TimePosition {
 };
 
 // Reads one shard, like ShardReader::read().
-using ShardRead = std::function<void(const ReadRequest&, Reply<ReadOutcome>)>;
+using ShardRead = CopyableFunction<void(const ReadRequest&, Reply<ReadOutcome>)>;
 
 // Finds the position of `request.at` in `bounds.compacted` by a binary search with `read`, or else
 // the time at `request.from`. The log's own index has only the append times of the chunks.

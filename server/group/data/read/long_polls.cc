@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <expected>
-#include <functional>
 #include <list>
 #include <optional>
 #include <span>
@@ -13,6 +12,7 @@
 #include "net/wire/resource_budget.h"
 #include "raft/base/buggify.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -170,7 +170,7 @@ void LongPolls::wake_ready() {
   for (const ShardKey shard : parked_shards()) wake(shard, is_closed);
 }
 
-void LongPolls::wake(ShardKey shard, const std::function<bool(const ReadRequest&)>& selects) {
+void LongPolls::wake(ShardKey shard, const CopyableFunction<bool(const ReadRequest&)>& selects) {
   const auto found = parked_.find(shard);
   if (found == parked_.end()) return;
   std::list<ParkedRead> woken;

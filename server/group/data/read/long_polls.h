@@ -6,7 +6,6 @@
 // there.
 
 #include <cstddef>
-#include <functional>
 #include <list>
 #include <optional>
 #include <span>
@@ -15,6 +14,7 @@
 #include <vector>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "raft/entry.h"
@@ -102,7 +102,7 @@ class LongPolls {
   void wake_ready();
   // Repeats the reads parked on `shard` that `selects` accepts, now or when the pacer resumes them.
   // Those that must still wait are parked again.
-  void wake(ShardKey shard, const std::function<bool(const ReadRequest&)>& selects);
+  void wake(ShardKey shard, const CopyableFunction<bool(const ReadRequest&)>& selects);
   // A deletion leaves no trace in the log. The readers learn of it with their next request.
   void end_waits_of_deleted_streams(MonotonicTime now);
 

@@ -5,11 +5,11 @@
 // or more shards, on a thread of the search pool. The services implement the interface
 // (server/service/search.h), because they know the caller and its query.
 
-#include <functional>
 #include <span>
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "server/group/data/read/tier_reader.h"
 #include "storage/log/log_reader.h"
@@ -24,7 +24,7 @@ class SearchJob {
   // Returns true if the job has a slot in the search pool, which limits concurrent searches.
   // Otherwise `wake` is called, on any thread, when the job has got a slot. The slot is returned
   // by run(), or when the job is destroyed.
-  [[nodiscard]] virtual bool admit(std::move_only_function<void()> wake) = 0;
+  [[nodiscard]] virtual bool admit(MoveOnlyFunction<void()> wake) = 0;
   // Runs `plan`, which covers `shards`, and returns its results. Called on a search thread
   // (Pool::kSearch). Errors: kCancelled, kTimeout, kOverloaded, and kInvalidArgument if the query
   // is too expensive.

@@ -10,13 +10,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -31,7 +31,7 @@ struct WatchRequest {
   // A closed time that the reader got from this group, on any replica.
   WallTime since{};
   // Selects the streams whose changes are reported. Called on the group's reactor.
-  std::function<bool(StreamId)> wanted;
+  CopyableFunction<bool(StreamId)> wanted;
   // Also replies once the closed time has reached this; the leader commits an entry just to advance
   // the closed time if necessary.
   std::optional<WallTime> close;

@@ -25,13 +25,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <variant>
 
 #include "net/peer/peer_message.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -147,9 +147,9 @@ class ShardStore {
   struct Many {
     std::size_t count = 0;
     // Returns the request with this index, or nullopt to skip it. It is called again after a wait.
-    std::function<std::optional<OffsetsRequest>(std::size_t index)> request;
+    CopyableFunction<std::optional<OffsetsRequest>(std::size_t index)> request;
     // Receives what find() would reply, in the same task.
-    std::function<void(std::size_t index, const OffsetsOutcome&)> found;
+    CopyableFunction<void(std::size_t index, const OffsetsOutcome&)> found;
     std::string account;
   };
   // Like find() for one shard after the other, but waits only for footers. It skips a shard that

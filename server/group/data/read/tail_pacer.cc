@@ -4,12 +4,12 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "raft/base/buggify.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 
 namespace lignum::server {
@@ -91,7 +91,7 @@ void TailPacer::resume_canceled() {
   resume_if([](const Poll& poll) { return poll.canceled && *poll.canceled; });
 }
 
-void TailPacer::resume_if(const std::function<bool(const Poll&)>& selects) {
+void TailPacer::resume_if(const CopyableFunction<bool(const Poll&)>& selects) {
   // The polls are removed first, because resuming one may hold another.
   std::vector<Poll> selected;
   earliest_deadline_ = MonotonicTime::max();

@@ -10,7 +10,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -18,6 +17,7 @@
 #include <utility>
 
 #include "net/wire/resource_budget.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -65,7 +65,7 @@ class TailPacer {
 
   // `wake_by` asks the owner to call on_timer() at the given time or earlier. `env` must outlive
   // the pacer.
-  TailPacer(Env& env, std::function<void(MonotonicTime)> wake_by)
+  TailPacer(Env& env, CopyableFunction<void(MonotonicTime)> wake_by)
       : env_(env), wake_by_(std::move(wake_by)) {}
 
   // Called for a poll that has something to report. Returns true if the caller may answer it now,
@@ -80,7 +80,7 @@ class TailPacer {
   // Immediately resumes the polls whose `canceled` flag is set.
   void resume_canceled();
   // Immediately resumes the polls that `selects` accepts. Takes time linear in size().
-  void resume_if(const std::function<bool(const Poll&)>& selects);
+  void resume_if(const CopyableFunction<bool(const Poll&)>& selects);
   // The number of held polls.
   [[nodiscard]] std::size_t size() const { return size_; }
 
@@ -99,7 +99,7 @@ class TailPacer {
   void resume(Poll poll);
 
   Env& env_;
-  const std::function<void(MonotonicTime)> wake_by_;
+  const CopyableFunction<void(MonotonicTime)> wake_by_;
   // The polls that admit() has accepted at the closed time admitted_at_, until admitted_until_.
   std::map<Subject, std::size_t> admitted_;
   WallTime admitted_at_;

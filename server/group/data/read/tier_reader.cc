@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <expected>
-#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -13,6 +12,7 @@
 #include <fmt/format.h>
 #include "net/proto/backup.pb.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/tier_store.h"
@@ -128,7 +128,7 @@ bool is_accepted_loss(const Error& error) {
 }
 
 TierReader::TierReader(Deps deps) : deps_(std::move(deps)) {
-  wake_ = std::make_shared<std::function<void()>>(
+  wake_ = std::make_shared<CopyableFunction<void()>>(
       [&env = deps_.env, resume = lifetime_.guard([this] { serve_all(); })] { env.post(resume); });
 }
 
@@ -183,7 +183,7 @@ void TierReader::serve_all() {
   for (Waiter& waiter : std::exchange(waiters_, {})) serve(std::move(waiter));
 }
 
-std::function<TierObjectPtr(const TierObjectRef&)> TierReader::cache_lookup() const {
+CopyableFunction<TierObjectPtr(const TierObjectRef&)> TierReader::cache_lookup() const {
   TierCache* const cache = deps_.cache();
   return [kept = cache == nullptr ? nullptr : cache->shared_from_this(),
           now = deps_.env.now().monotonic](const TierObjectRef& object) {

@@ -6,13 +6,13 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -65,16 +65,16 @@ class TierReader {
     Env& env;
     const TierTable& table;
     // Returns null if the node has no backup location.
-    std::function<TierCache*()> cache;
+    CopyableFunction<TierCache*()> cache;
     // Requests a call of on_timer().
-    std::function<void(MonotonicTime)> wake_by;
+    CopyableFunction<void(MonotonicTime)> wake_by;
   };
   explicit TierReader(Deps deps);
 
   // Replies with the object. If a sidecar is missing or corrupt, its bundle stands in for it.
   void load(TierObjectRef object, TierWait wait, Reply<TierObjectPtr> reply);
   // The result returns an object if it is in memory, and otherwise null. Any thread may call it.
-  [[nodiscard]] std::function<TierObjectPtr(const TierObjectRef&)> cache_lookup() const;
+  [[nodiscard]] CopyableFunction<TierObjectPtr(const TierObjectRef&)> cache_lookup() const;
   // Starts a download if there is room for it.
   void prefetch(const TierObjectRef& object, const std::string& account) const;
 

@@ -9,11 +9,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/tier_store.h"
@@ -34,7 +34,7 @@ class TierSearch {
   static constexpr std::size_t kPrefetchedBundlesMax = 4;
 
   // Returns an object if it is in memory, and otherwise null.
-  using Find = std::function<TierObjectPtr(const TierObjectRef&)>;
+  using Find = CopyableFunction<TierObjectPtr(const TierObjectRef&)>;
 
   // All records of `parts` must be offloaded. `state` is used only during the call. The reader is
   // not expected to go on to records that were appended at or after `until`.

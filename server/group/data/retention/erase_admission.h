@@ -6,7 +6,6 @@
 
 #include <cstddef>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,6 +14,7 @@
 #include <vector>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -36,7 +36,7 @@ class EraseAdmission {
  public:
   // `propose` proposes a command that frees space. The references must outlive this object.
   EraseAdmission(Replica& replica, Env& env, const Router& router, ShardStore& store,
-                 ShardReader& reader, std::function<Result<LogId>(Payload)> propose)
+                 ShardReader& reader, CopyableFunction<Result<LogId>(Payload)> propose)
       : replica_(replica),
         env_(env),
         router_(router),
@@ -57,7 +57,7 @@ class EraseAdmission {
   void end() { in_flight_.clear(); }
 
  private:
-  using Decided = std::move_only_function<void(const Result<void>&)>;
+  using Decided = MoveOnlyFunction<void(const Result<void>&)>;
   struct Trial;
   struct InFlight {
     Index index;
@@ -90,7 +90,7 @@ class EraseAdmission {
   const ShardState& state_;
   ShardStore& store_;
   ShardReader& reader_;
-  const std::function<Result<LogId>(Payload)> propose_;
+  const CopyableFunction<Result<LogId>(Payload)> propose_;
   std::vector<InFlight> in_flight_;
   // By account. Only the first trial of each is running.
   std::map<std::string, std::deque<std::shared_ptr<Trial>>> trials_;

@@ -9,13 +9,13 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 
 #include "net/peer/peer_message.h"
 #include "net/routing/routing_table.h"
+#include "raft/base/function.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "server/base/env.h"
@@ -70,9 +70,9 @@ class Evictor {
     Trimmer& trimmer;
     ShardStore& store;
     // True if no older section of the shard has records.
-    std::function<bool(ShardKey)> is_oldest;
+    CopyableFunction<bool(ShardKey)> is_oldest;
     // Runs the task on this reactor once the routing table is known to be current, or never.
-    std::function<void(Task)> when_current;
+    CopyableFunction<void(Task)> when_current;
   };
   explicit Evictor(Deps deps);
 

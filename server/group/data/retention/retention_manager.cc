@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -15,6 +14,7 @@
 #include "net/routing/stream_route.h"
 #include "raft/base/check.h"
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -67,7 +67,7 @@ std::int64_t shortest_age_ms(const Shard& shard, const net::StreamRoute* stream)
 }  // namespace
 
 AgeTracker::AgeTracker(Replica& replica, const ShardState& state,
-                       std::function<bool(Payload)> propose)
+                       CopyableFunction<bool(Payload)> propose)
     : replica_(replica), state_(state), propose_(std::move(propose)) {}
 
 void AgeTracker::on_admitting(const Now& now) {
@@ -179,9 +179,9 @@ storage::Lookup<std::optional<OffloadPoint>> find_offload(const ShardView& shard
 
 RetentionManager::RetentionManager(Replica& replica, Env& env, const ShardState& state,
                                    const Router& router, SizeRetentionState& sizes,
-                                   const std::function<bool(Payload)>& propose,
-                                   std::function<bool(ShardKey)> is_oldest,
-                                   std::function<void(Task)> when_current, Trimmer& trimmer,
+                                   const CopyableFunction<bool(Payload)>& propose,
+                                   CopyableFunction<bool(ShardKey)> is_oldest,
+                                   CopyableFunction<void(Task)> when_current, Trimmer& trimmer,
                                    ShardStore& store)
     : replica_(replica),
       env_(env),

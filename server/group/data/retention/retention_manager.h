@@ -10,11 +10,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <limits>
 #include <optional>
 #include <vector>
 
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -44,7 +44,7 @@ class AgeTracker {
   static constexpr Duration kNoteIntervalMin = kSecond;
 
   // `propose` proposes a command. It returns false if the replica cannot propose now.
-  AgeTracker(Replica& replica, const ShardState& state, std::function<bool(Payload)> propose);
+  AgeTracker(Replica& replica, const ShardState& state, CopyableFunction<bool(Payload)> propose);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now);
@@ -65,7 +65,7 @@ class AgeTracker {
 
   Replica& replica_;
   const ShardState& state_;
-  std::function<bool(Payload)> propose_;
+  CopyableFunction<bool(Payload)> propose_;
   // The append time of the last entry when this replica began to lead.
   WallTime led_from_;
 };
@@ -93,9 +93,9 @@ class RetentionManager {
   // `router` provides the minimum ages for eviction, which AgeTracker must resolve, too.
   // `when_current` runs a task once the routing table is known to be current, or never.
   RetentionManager(Replica& replica, Env& env, const ShardState& state, const Router& router,
-                   SizeRetentionState& sizes, const std::function<bool(Payload)>& propose,
-                   std::function<bool(ShardKey)> is_oldest, std::function<void(Task)> when_current,
-                   Trimmer& trimmer, ShardStore& store);
+                   SizeRetentionState& sizes, const CopyableFunction<bool(Payload)>& propose,
+                   CopyableFunction<bool(ShardKey)> is_oldest,
+                   CopyableFunction<void(Task)> when_current, Trimmer& trimmer, ShardStore& store);
 
   // Call this when the replica begins to accept proposals as leader, before its first batch.
   void on_admitting(const Now& now) { ages_.on_admitting(now); }
@@ -148,8 +148,8 @@ class RetentionManager {
   const ShardState& state_;
   const Router& router_;
   SizeRetentionState& sizes_;
-  std::function<bool(ShardKey)> is_oldest_;
-  std::function<void(Task)> when_current_;
+  CopyableFunction<bool(ShardKey)> is_oldest_;
+  CopyableFunction<void(Task)> when_current_;
   Trimmer& trimmer_;
   ShardStore& store_;
   AgeTracker ages_;

@@ -5,12 +5,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 
 #include "raft/base/error.h"
+#include "raft/base/function.h"
 #include "raft/base/payload.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
@@ -56,9 +56,9 @@ class Trimmer {
     const ShardState& state;
     OffloadLease& lease;
     // Proposes a command that frees space.
-    std::function<Result<LogId>(Payload)> propose;
+    CopyableFunction<Result<LogId>(Payload)> propose;
     // Returns the name of a stream.
-    std::function<std::string(StreamId)> name_of;
+    CopyableFunction<std::string(StreamId)> name_of;
   };
   explicit Trimmer(Deps deps);
 
