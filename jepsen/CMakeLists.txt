@@ -127,6 +127,11 @@ lignum_library(lignum_jepsen FRONT_END
     sim_command.cc
   PUBLIC lignum_processes lignum_simulator
   PRIVATE lignum_app lignum_cli CLI11::CLI11)
+# The simulator spends an eighth of its time in glibc's allocator. Sanitizers bring their own.
+if(NOT LIGNUM_SANITIZE)
+  find_library(MIMALLOC_LIBRARY mimalloc REQUIRED)
+  target_link_libraries(lignum_jepsen PUBLIC ${MIMALLOC_LIBRARY})
+endif()
 
 # Preloaded into logd, so it must not depend on the other libraries.
 add_library(lignum_faults SHARED live/fault_shim.cc)

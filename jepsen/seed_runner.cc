@@ -1,7 +1,6 @@
 #include "jepsen/seed_runner.h"
 
 #include <fmt/format.h>
-#include <malloc.h>
 #include <poll.h>
 #include <sys/poll.h>
 #include <sys/resource.h>
@@ -57,10 +56,6 @@ double cpu_seconds() {
   return seconds(usage.ru_utime) + seconds(usage.ru_stime);
 }
 
-// Allocations below this size come from the heap, and a worker retains a bounded amount of freed
-// heap.
-constexpr int kMappedBytesMin = 32 << 20;
-constexpr int kKeptBytes = 256 << 20;
 // How often the time limit is checked.
 constexpr int kPollIntervalMs = 100;
 
@@ -104,10 +99,6 @@ class SeedRunner {
   }
 
   void work(std::size_t next, int pipe) const {
-    // Reuse the memory of one run for the next instead of returning it to the kernel page by page.
-    // Other allocators may ignore these limits.
-    (void)::mallopt(M_MMAP_THRESHOLD, kMappedBytesMin);
-    (void)::mallopt(M_TRIM_THRESHOLD, kKeptBytes);
 #ifdef LIGNUM_MUTANTS
     selected_mutant() = options_.mutant;
 #endif
