@@ -69,7 +69,8 @@ target_compile_options(lignum_flags INTERFACE
   # Set globally, because a precompiled header requires identical compile options.
   -pthread -fPIC
   # Keeps the path of the checkout out of __FILE__, so that ccache can serve other checkouts.
-  -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=
+  # ccache makes that path relative to the build directory.
+  -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/= -fmacro-prefix-map=../../=
   -Wall -Wextra -Wpedantic -Wconversion -Wswitch-enum -Wnon-virtual-dtor -Wold-style-cast
   $<$<BOOL:${LIGNUM_WERROR}>:-Werror>)
 # Options are given by designated initializers, which leave the other fields at their defaults.
@@ -131,6 +132,14 @@ endif()
 #   library    with the flags of the preset: the code in which the tests spend their time
 #   front_end  also with LIGNUM_COLD_FLAGS: command lines, process setup and other cold code
 #   test       likewise, with GoogleTest
+#
+# Some libraries are used too much to stay unoptimized, but too little to repay -O1. They are cold
+# only for GCC, because Clang has no level in between.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  set(LIGNUM_WARM front_end)
+else()
+  set(LIGNUM_WARM library)
+endif()
 separate_arguments(lignum_front_end_options UNIX_COMMAND "${LIGNUM_COLD_FLAGS}")
 set(lignum_test_options ${lignum_front_end_options})
 if(LIGNUM_FUZZ)
@@ -184,7 +193,8 @@ endfunction()
 # unique. An edited source is compiled alone, but keeps its place in the count, so that the other
 # batches do not change.
 function(lignum_unity name)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  set_target_properties(${name} PROPERTIES
+    UNITY_BUILD ON UNITY_BUILD_MODE GROUP UNITY_BUILD_RELOCATABLE ON)
   get_target_property(directory ${name} SOURCE_DIR)
   get_target_property(sources ${name} SOURCES)
   set(batch 0)
@@ -202,16 +212,15 @@ function(lignum_unity name)
   endforeach()
 endfunction()
 
-# A static library. FRONT_END selects that kind.
+# A static library. Its KIND is `library` by default.
 function(lignum_library name)
-  cmake_parse_arguments(ARG "FRONT_END" "" "SOURCES;PUBLIC;PRIVATE" ${ARGN})
+  cmake_parse_arguments(ARG "" "KIND" "SOURCES;PUBLIC;PRIVATE" ${ARGN})
+  if(NOT ARG_KIND)
+    set(ARG_KIND library)
+  endif()
   add_library(${name} STATIC ${ARG_SOURCES})
   target_link_libraries(${name} PUBLIC lignum_flags fmt::fmt ${ARG_PUBLIC} PRIVATE ${ARG_PRIVATE})
-  if(ARG_FRONT_END)
-    lignum_compile_as(${name} front_end)
-  else()
-    lignum_compile_as(${name} library)
-  endif()
+  lignum_compile_as(${name} ${ARG_KIND})
 endfunction()
 
 add_subdirectory(raft)

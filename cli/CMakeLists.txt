@@ -1,6 +1,6 @@
 file(GLOB logctl_commands CONFIGURE_DEPENDS commands/*.cc)
 # All of logctl except main, so that tests can link it.
-lignum_library(lignum_cli FRONT_END
+lignum_library(lignum_cli KIND front_end
   SOURCES
     agent/agent.cc
     agent/agent_monitor.cc

@@ -84,12 +84,12 @@ lignum_library(lignum_simulator
   PRIVATE PkgConfig::XXHASH)
 
 # Child process control, shared with the tests.
-lignum_library(lignum_processes FRONT_END
+lignum_library(lignum_processes KIND front_end
   SOURCES live/logd_process.cc live/process.cc
   PUBLIC lignum_base)
 
 # All of jepsen except main: its commands, and fault injection into clusters of real processes.
-lignum_library(lignum_jepsen FRONT_END
+lignum_library(lignum_jepsen KIND front_end
   SOURCES
     live/admin_operations.cc
     live/availability_probes.cc

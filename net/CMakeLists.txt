@@ -1,5 +1,5 @@
 # A library of protobuf messages. Generated headers are included as "net/proto/<name>.pb.h".
-function(lignum_schema_library name kind)
+function(lignum_schema_library name)
   set(sources)
   foreach(proto ${ARGN})
     set(out ${PROJECT_BINARY_DIR}/generated/net/proto/${proto}.pb)
@@ -18,13 +18,13 @@ function(lignum_schema_library name kind)
     $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/generated> $<INSTALL_INTERFACE:include/lignum>)
   target_compile_options(${name} PRIVATE -w)
   target_link_libraries(${name} PUBLIC protobuf::libprotobuf-lite)
-  lignum_compile_as(${name} ${kind})
+  lignum_compile_as(${name} ${LIGNUM_WARM})
 endfunction()
 
-lignum_schema_library(lignum_wire_schema library
+lignum_schema_library(lignum_wire_schema
   access alerts client cluster consumers counts documents moves stream_settings)
 # The messages that the client library does not need.
-lignum_schema_library(lignum_schema library alert_log backup commands peer rules tier_head)
+lignum_schema_library(lignum_schema alert_log backup commands peer rules tier_head)
 target_link_libraries(lignum_schema PUBLIC lignum_wire_schema)
 
 # The client library (net/client/client.h), with the protocol, TLS and routing. It is installed as
@@ -91,7 +91,7 @@ add_library(lignum::client ALIAS lignum_client)
 
 # The server's connections, messages between nodes, and what logd and logctl build on the client:
 # ingest rules, readers, LogQL, views of the cluster and backups.
-lignum_library(lignum_net
+lignum_library(lignum_net KIND ${LIGNUM_WARM}
   SOURCES
     backup/backup_crypto.cc
     backup/backup_job.cc

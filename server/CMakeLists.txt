@@ -115,7 +115,7 @@ lignum_library(lignum_group
 
 # What a node does with requests, without sockets or threads: the services, searches, Kafka's
 # protocol, the formats of other log systems, alert rules and restores.
-lignum_library(lignum_service
+lignum_library(lignum_service KIND ${LIGNUM_WARM}
   SOURCES
     alerts/alert_templates.cc
     alerts/backtest.cc
@@ -211,7 +211,7 @@ lignum_library(lignum_service
   PRIVATE OpenSSL::Crypto PkgConfig::CJOSE PkgConfig::RE2 PkgConfig::XXHASH)
 
 # The logd process: its startup, threads and sockets, and its requests to other systems.
-lignum_library(lignum_app FRONT_END
+lignum_library(lignum_app KIND front_end
   SOURCES
     alerts/alert_service.cc
     alerts/cluster_records.cc
@@ -269,7 +269,6 @@ lignum_library(lignum_app FRONT_END
     http/tenants.cc
     http/transport.cc
     http/ui/page.cc
-    http/ui/page_archive.cc
     http/web_socket.cc
     peer/address_book.cc
     peer/clock_offset_monitor.cc
@@ -310,8 +309,12 @@ add_custom_command(OUTPUT ${page}
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=${page} -P ${CMAKE_CURRENT_SOURCE_DIR}/http/ui/build_page.cmake
   DEPENDS http/ui/build_page.cmake ${page_files}
   VERBATIM)
-set_source_files_properties(http/ui/page_archive.cc PROPERTIES
-  COMPILE_DEFINITIONS "LIGNUM_PAGE=\"${page}\"" OBJECT_DEPENDS ${page})
+# ccache would not notice that the embedded file has changed.
+add_library(lignum_page OBJECT http/ui/page_archive.cc)
+set_target_properties(lignum_page PROPERTIES CXX_COMPILER_LAUNCHER "")
+target_compile_definitions(lignum_page PRIVATE LIGNUM_PAGE="${page}")
+set_source_files_properties(http/ui/page_archive.cc PROPERTIES OBJECT_DEPENDS ${page})
+target_sources(lignum_app PRIVATE $<TARGET_OBJECTS:lignum_page>)
 
 add_executable(logd main.cc)
 target_link_libraries(logd PRIVATE lignum_app)

@@ -1,5 +1,5 @@
 # A client that sends arbitrary bytes. The tests of the server use it too.
-lignum_library(lignum_raw_client FRONT_END SOURCES raw_client.cc PUBLIC lignum_client)
+lignum_library(lignum_raw_client KIND front_end SOURCES raw_client.cc PUBLIC lignum_client)
 
 lignum_test(net_tests
   LIBRARIES lignum_net lignum_raw_client OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog)

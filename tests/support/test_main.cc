@@ -23,10 +23,7 @@ void list_sources() {
     const testing::TestSuite& suite = *all.GetTestSuite(i);
     for (int k = 0; k < suite.total_test_count(); ++k) {
       const testing::TestInfo& test = *suite.GetTestInfo(k);
-      // ccache makes the path relative to the build directory, and the compiler to the checkout.
-      std::string_view source = test.file();
-      while (source.starts_with("../")) source.remove_prefix(3);
-      std::cout << suite.name() << '.' << test.name() << ' ' << source << '\n';
+      std::cout << suite.name() << '.' << test.name() << ' ' << test.file() << '\n';
     }
   }
 }

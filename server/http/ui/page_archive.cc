@@ -1,5 +1,5 @@
 // Embeds the archive at the path LIGNUM_PAGE in the program, for page.cc. This file includes
-// nothing, because it is compiled alone whenever the web UI changes, and ccache cannot store it.
+// nothing, because it is compiled alone whenever the web UI changes, without ccache.
 
 __asm__(
     ".section .rodata\n"
