@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,7 +14,6 @@
 #include "jepsen/live/logd_process.h"
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
-#include "raft/base/function.h"
 #include "tests/e2e/support/reply_dropping_proxy.h"
 
 namespace lignum::cluster::unknown_outcome_test {
@@ -28,7 +28,7 @@ constexpr int kUnknown = 8;
 struct Command {
   std::string name;
   std::vector<std::string> words;
-  CopyableFunction<bool(const wire::Request&)> request;
+  std::function<bool(const wire::Request&)> request;
   // True if a retry can determine the outcome of the first attempt.
   bool settles = true;
 };

@@ -8,13 +8,13 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <thread>
 
 #include "jepsen/live/process.h"
 #include "net/proto/client.pb.h"
 #include "net/wire/message_framing.h"
-#include "raft/base/function.h"
 #include "tests/e2e/support/raw_peer.h"
 
 namespace lignum::cluster {
@@ -28,7 +28,7 @@ class ReplyDroppingProxy {
     std::uint16_t node = 0;
     DropMode manner = DropMode::kSilence;
     // Selects the requests whose replies are dropped; `count` limits their number.
-    CopyableFunction<bool(const wire::Request&)> strikes;
+    std::function<bool(const wire::Request&)> strikes;
     std::size_t count = SIZE_MAX;
   };
 
