@@ -1,5 +1,6 @@
 #include "raft/base/function.h"
 
+#include <functional>
 #include <utility>
 
 namespace lignum {
@@ -15,6 +16,8 @@ MovableStorage& MovableStorage::operator=(MovableStorage&& other) noexcept {
   }
   return *this;
 }
+
+void MovableStorage::throw_empty() { throw std::bad_function_call(); }
 
 void MovableStorage::take(MovableStorage& other) noexcept {
   manage_ = std::exchange(other.manage_, nullptr);

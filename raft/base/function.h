@@ -4,8 +4,9 @@
 // everywhere except in the client library's public headers. The standard's wrappers make the
 // compiler generate about ten functions for each lambda, and these one or two.
 //
-// They allocate in the same cases as libstdc++'s wrappers. Calling an empty one fails a CHECK.
-// A std::function that is made from an empty one is not empty, so test for that first.
+// They allocate in the same cases as libstdc++'s wrappers. Calling an empty one throws
+// std::bad_function_call. A std::function that is made from an empty one is not empty, so test for
+// that first.
 
 #include <array>
 #include <cstddef>
@@ -13,8 +14,6 @@
 #include <new>
 #include <type_traits>
 #include <utility>
-
-#include "raft/base/check.h"
 
 namespace lignum {
 
@@ -45,6 +44,8 @@ class MovableStorage {
   template <class F>
   static constexpr bool kIsInline = sizeof(F) <= sizeof(Bytes) && alignof(F) <= alignof(void*) &&
                                     std::is_nothrow_move_constructible_v<F>;
+
+  [[noreturn]] static void throw_empty();
 
   // Takes the callable of `other`. This object must be empty. It is hidden so that the compiler
   // may inline it although the library is position-independent.
@@ -106,7 +107,7 @@ class BasicFunction<R(Arguments...), Storage> {
 
   // As with std::function, this can change a mutable lambda although it is const.
   R operator()(Arguments... arguments) const {
-    CHECK(storage_.invoke_ != nullptr);
+    if (storage_.invoke_ == nullptr) MovableStorage::throw_empty();
     return reinterpret_cast<R (*)(void*, Arguments&&...)>(storage_.invoke_)(
         &storage_.bytes_, std::forward<Arguments>(arguments)...);
   }

@@ -87,8 +87,8 @@ TEST(FunctionWrapper, CanBeAssignedFromWhatItsCallableOwns) {
   EXPECT_EQ(outer(), 2);
 }
 
-TEST(FunctionWrapperDeathTest, CallOfEmptyOneFailsACheck) {
-  EXPECT_DEATH(CopyableFunction<void()>()(), "CHECK failed");
+TEST(FunctionWrapper, CallOfEmptyOneThrows) {
+  EXPECT_THROW(CopyableFunction<void()>()(), std::bad_function_call);
 }
 
 }  // namespace
