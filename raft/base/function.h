@@ -38,6 +38,7 @@ class MovableStorage {
 
   // kMove also destroys the source.
   enum class Operation : std::uint8_t { kCopy, kMove, kDestroy };
+  using AnyInvoker = void (*)();
   using Bytes = std::array<std::byte, 3 * sizeof(void*)>;
 
   // Whether bytes_ holds an F itself, instead of a pointer to it.
@@ -45,6 +46,10 @@ class MovableStorage {
   static constexpr bool kIsInline = sizeof(F) <= sizeof(Bytes) && alignof(F) <= alignof(void*) &&
                                     std::is_nothrow_move_constructible_v<F>;
 
+  [[nodiscard]] AnyInvoker invoker() const {
+    if (invoke_ == nullptr) throw_empty();
+    return invoke_;
+  }
   [[noreturn]] static void throw_empty();
 
   // Takes the callable of `other`. This object must be empty. It is hidden so that the compiler
@@ -55,7 +60,7 @@ class MovableStorage {
   // Null if the callable is copied and moved with its bytes, and has no destructor.
   void (*manage_)(Operation, void* from, void* to) = nullptr;
   // Null if there is no callable. Only BasicFunction knows the real type.
-  void (*invoke_)() = nullptr;
+  AnyInvoker invoke_ = nullptr;
 };
 
 class CopyableStorage : public MovableStorage {
@@ -78,6 +83,8 @@ class CopyableStorage : public MovableStorage {
 
 template <class R, class... Arguments, class Storage>
 class BasicFunction<R(Arguments...), Storage> {
+  static constexpr bool kIsCopyable = std::is_same_v<Storage, CopyableStorage>;
+
  public:
   BasicFunction() = default;
   BasicFunction(std::nullptr_t) {}  // NOLINT(google-explicit-constructor)
@@ -99,21 +106,31 @@ class BasicFunction<R(Arguments...), Storage> {
       ::new (&storage_.bytes_) F*(new F(std::forward<Callable>(callable)));
       storage_.manage_ = manage<F>;
     }
-    storage_.invoke_ = reinterpret_cast<void (*)()>(&invoke<F>);
+    storage_.invoke_ = reinterpret_cast<MovableStorage::AnyInvoker>(&invoke<F>);
   }
 
   explicit operator bool() const { return storage_.invoke_ != nullptr; }
   bool operator==(std::nullptr_t) const { return storage_.invoke_ == nullptr; }
 
-  // As with std::function, this can change a mutable lambda although it is const.
-  R operator()(Arguments... arguments) const {
-    if (storage_.invoke_ == nullptr) MovableStorage::throw_empty();
-    return reinterpret_cast<R (*)(void*, Arguments&&...)>(storage_.invoke_)(
-        &storage_.bytes_, std::forward<Arguments>(arguments)...);
+  // As in the standard, only the copyable wrapper can be called if it is const.
+  // NOLINTBEGIN(performance-unnecessary-value-param): they are forwarded.
+  R operator()(Arguments... arguments) const
+    requires kIsCopyable
+  {
+    return reinterpret_cast<Invoker>(storage_.invoker())(&storage_.bytes_,
+                                                         std::forward<Arguments>(arguments)...);
   }
+  R operator()(Arguments... arguments)
+    requires(!kIsCopyable)
+  {
+    return reinterpret_cast<Invoker>(storage_.invoker())(&storage_.bytes_,
+                                                         std::forward<Arguments>(arguments)...);
+  }
+  // NOLINTEND(performance-unnecessary-value-param)
 
  private:
   using Operation = MovableStorage::Operation;
+  using Invoker = R (*)(void*, Arguments&&...);
 
   template <class F>
   static R invoke(void* bytes, Arguments&&... arguments) {
@@ -138,7 +155,7 @@ class BasicFunction<R(Arguments...), Storage> {
         delete callable;
         return;
       }
-      if constexpr (std::is_same_v<Storage, CopyableStorage>) {
+      if constexpr (kIsCopyable) {
         if (operation == Operation::kCopy) callable = new F(static_cast<const F&>(*callable));
       }
       ::new (to) F*(callable);

@@ -70,7 +70,7 @@ TEST(FunctionWrapper, IsEmptyIfMadeFromSomethingEmpty) {
 }
 
 TEST(FunctionWrapper, ForwardsReferencesAndMoveOnlyValues) {
-  const MoveOnlyFunction<int&(int&, std::unique_ptr<int>)> add =
+  MoveOnlyFunction<int&(int&, std::unique_ptr<int>)> add =
       [base = std::make_unique<int>(1)](int& sum, std::unique_ptr<int> more) -> int& {
     return sum += *base + *more;
   };
