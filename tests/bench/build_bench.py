@@ -5,7 +5,6 @@
 Each commit is cloned into a temporary directory, and built there with an empty compiler cache.
 Installing the packages is not measured. With several commits, the last columns have the ratios to
 the first. Leave the machine idle, because other work slows the compiler even in CPU time.
-docs/design/0051-build-times.md has results.
 """
 
 import argparse
