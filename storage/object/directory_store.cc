@@ -63,6 +63,28 @@ std::unexpected<Error> file_error(const std::string& path, std::error_code error
 }
 
 // Writes and syncs a temporary file, then durably renames it.
+// Takes the size from the open file, because another writer may replace `name` at any time. `path`
+// names the file in errors.
+Result<std::vector<std::byte>> read_object(Directory& directory, const std::string& name,
+                                           const std::string& path) {
+  TRY_ASSIGN(file, directory.open(name, OpenMode::kRead));
+  TRY_ASSIGN(size, file->size());
+  if (size > kObjectBytesMax) return fail(Errc::kCorrupt, path + " is corrupt: it is too large");
+  std::vector<std::byte> bytes(size);
+  const auto read = file->read_at(0, bytes);
+  // A bad sector corrupts only this object; the others may be intact.
+  if (!read) return fail(Errc::kCorrupt, read.error().message());
+  bytes.resize(*read);
+  return bytes;
+}
+
+Result<void> check_written(Directory& directory, const std::string& temporary,
+                           const std::string& path, Bytes bytes) {
+  TRY_ASSIGN(stored, read_object(directory, temporary, path));
+  if (std::ranges::equal(stored, bytes)) return {};
+  return fail(Errc::kIo, path + " differs from the data that was written; check the disk");
+}
+
 Result<void> write_file(const std::string& directory_path, const std::string& name, Bytes bytes) {
   const BackgroundIo background;
   TRY_ASSIGN(directory, open_posix_directory(directory_path));
@@ -70,6 +92,8 @@ Result<void> write_file(const std::string& directory_path, const std::string& na
   TRY_ASSIGN(file, directory->open(temporary, OpenMode::kCreate));
   auto written = file->write_at(0, bytes);
   if (written) written = file->sync();
+  // After the rename, the name might already belong to the file of another writer.
+  if (written) written = check_written(*directory, temporary, directory_path + "/" + name, bytes);
   if (written) written = directory->rename(temporary, name);
   if (written) return directory->sync();
   static_cast<void>(directory->remove(temporary));
@@ -171,19 +195,10 @@ Result<StoredObject> DirectoryStore::find(const std::string& name) {
 
 Result<std::vector<std::byte>> DirectoryStore::get(const std::string& name) {
   // Checked first, because a missing directory would be created.
-  TRY_ASSIGN(object, find(name));
-  if (object.bytes > kObjectBytesMax) {
-    return fail(Errc::kCorrupt, fmt::format("{}/{} is corrupt: it is too large", root_, name));
-  }
+  TRY(find(name));
   const ObjectPath location = location_of(name);
   TRY_ASSIGN(directory, open_posix_directory(root_ + "/" + location.directory_path));
-  TRY_ASSIGN(file, directory->open(location.file, OpenMode::kRead));
-  std::vector<std::byte> bytes(object.bytes);
-  const auto read = file->read_at(0, bytes);
-  // A bad sector corrupts only this object; the others may be intact.
-  if (!read) return fail(Errc::kCorrupt, read.error().message());
-  bytes.resize(*read);
-  return bytes;
+  return read_object(*directory, location.file, root_ + "/" + name);
 }
 
 Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
@@ -193,10 +208,7 @@ Result<void> DirectoryStore::put(const std::string& name, Bytes bytes) {
   TRY_ASSIGN(object, find(name));
   if (cleaned_directories_.insert(location.directory_path).second)
     remove_stale_temp_files(location.directory_path, object.written);
-  TRY_ASSIGN(stored, get(name));
-  if (std::ranges::equal(stored, bytes)) return {};
-  return fail(Errc::kIo, fmt::format("{}/{} differs from the data that was written; check the disk",
-                                     root_, name));
+  return {};
 }
 
 void DirectoryStore::remove_stale_temp_files(const std::string& directory_path, WallTime now) {

@@ -62,3 +62,6 @@ lignum_test_sources(storage_tests LABELS stress threads
     node/replica_list_test.cc
     node/snapshot_file_test.cc
     node/snapshot_file_transfer_test.cc)
+lignum_test_sources(storage_tests LABELS threads
+  SOURCES
+    object/directory_store_test.cc)
