@@ -62,7 +62,6 @@ std::unexpected<Error> file_error(const std::string& path, std::error_code error
               fmt::format("{}: {}", path, error.message()));
 }
 
-// Writes and syncs a temporary file, then durably renames it.
 // Takes the size from the open file, because another writer may replace `name` at any time. `path`
 // names the file in errors.
 Result<std::vector<std::byte>> read_object(Directory& directory, const std::string& name,
@@ -85,6 +84,7 @@ Result<void> check_written(Directory& directory, const std::string& temporary,
   return fail(Errc::kIo, path + " differs from the data that was written; check the disk");
 }
 
+// Writes, syncs and verifies a temporary file, then durably renames it.
 Result<void> write_file(const std::string& directory_path, const std::string& name, Bytes bytes) {
   const BackgroundIo background;
   TRY_ASSIGN(directory, open_posix_directory(directory_path));
