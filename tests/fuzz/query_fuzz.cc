@@ -7,10 +7,10 @@
 #include <string>
 #include <string_view>
 
-#include "net/client/client.h"
 #include "raft/base/check.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 #include "tests/fuzz/fuzz.h"

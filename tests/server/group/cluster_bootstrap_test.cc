@@ -12,7 +12,7 @@
 namespace lignum::server::cluster_bootstrap_test {
 namespace {
 
-using testing::HasSubstr;
+using ::testing::HasSubstr;
 using StepKind = ClusterBootstrap::Step::Kind;
 using PeerAnswers = std::vector<Result<wire::BootstrapStatus>>;
 
@@ -57,7 +57,7 @@ TEST(ClusterBootstrap, WaitsForAPeerThatIsNotKnownToBeEmpty) {
   for (const auto& answer : doubtful) {
     const auto step = first_peer_decides({empty_peer("b:1"), answer});
     EXPECT_EQ(step.kind, StepKind::kWait);
-    EXPECT_THAT(step.reason, testing::StartsWith("c:1"));
+    EXPECT_THAT(step.reason, ::testing::StartsWith("c:1"));
   }
   EXPECT_THAT(first_peer_decides({empty_peer("b:1"), doubtful[2]}).reason,
               HasSubstr("--peers c:1,a:1,b:1"));

@@ -11,12 +11,12 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
 #include "net/logql/labels.h"
 #include "net/logql/stages.h"
 #include "raft/base/error.h"
 #include "raft/base/payload.h"
 #include "raft/base/types.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/query/query.h"
 

@@ -32,7 +32,7 @@ TEST(MetricsWriter, EscapesLabelValues) {
   MetricsWriter out;
   out.begin(MetricType::kGauge, "g", "Help")
       .add(1, {{.name = "a", .value = "x\"\\\n"}, {.name = "b", .value = ""}});
-  EXPECT_THAT(out.text(), testing::EndsWith("\nlignum_g{a=\"x\\\"\\\\\\n\",b=\"\"} 1\n"));
+  EXPECT_THAT(out.text(), ::testing::EndsWith("\nlignum_g{a=\"x\\\"\\\\\\n\",b=\"\"} 1\n"));
 }
 
 TEST(MetricsWriter, WritesSixteenDigits) {
@@ -53,12 +53,12 @@ TEST(MetricsWriter, WritesCumulativeBuckets) {
   durations.add(20'000'000);
   MetricsWriter out;
   out.histogram("h", "Help", durations);
-  EXPECT_THAT(out.text(), testing::StartsWith("# HELP lignum_h Help\n# TYPE lignum_h histogram\n"
-                                              "lignum_h_count 3\nlignum_h_sum 20.0003\n"
-                                              "lignum_h_bucket{le=\"0.0001\"} 1\n"
-                                              "lignum_h_bucket{le=\"0.00025\"} 2\n"));
-  EXPECT_THAT(out.text(), testing::EndsWith("lignum_h_bucket{le=\"10\"} 2\n"
-                                            "lignum_h_bucket{le=\"+Inf\"} 3\n"));
+  EXPECT_THAT(out.text(), ::testing::StartsWith("# HELP lignum_h Help\n# TYPE lignum_h histogram\n"
+                                                "lignum_h_count 3\nlignum_h_sum 20.0003\n"
+                                                "lignum_h_bucket{le=\"0.0001\"} 1\n"
+                                                "lignum_h_bucket{le=\"0.00025\"} 2\n"));
+  EXPECT_THAT(out.text(), ::testing::EndsWith("lignum_h_bucket{le=\"10\"} 2\n"
+                                              "lignum_h_bucket{le=\"+Inf\"} 3\n"));
 }
 
 }  // namespace

@@ -20,7 +20,7 @@ namespace lignum::server::clock_offset_monitor_test {
 namespace {
 
 // Nodes with given offsets from the true time, which exchange delayed messages.
-class Clocks : public testing::Test {
+class Clocks : public ::testing::Test {
  protected:
   void make(const std::vector<Duration>& ahead) {
     ahead_ = ahead;

@@ -75,7 +75,7 @@ std::vector<std::byte> refusal() {
   return net::encode_message(response, {});
 }
 
-class PeerLinkTest : public testing::Test {
+class PeerLinkTest : public ::testing::Test {
  protected:
   ~PeerLinkTest() override {
     if (peers_) peers_->stop();

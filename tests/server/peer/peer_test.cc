@@ -120,7 +120,7 @@ TEST(PeerQueue, FullQueueRejectsEntriesButAcceptsHeartbeats) {
   EXPECT_EQ(drain(queue, 1'000'000).size(), taken + 1);
 }
 
-class PeerHello : public testing::Test {
+class PeerHello : public ::testing::Test {
  protected:
   [[nodiscard]] Result<net::NodeRoute> greet(const net::NodeRoute& from) const {
     return check_peer_hello(peer_hello(cluster, from, kTwo.node), self, members);

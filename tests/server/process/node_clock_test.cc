@@ -10,7 +10,7 @@
 namespace lignum::server::node_clock_test {
 namespace {
 
-class ClockSteps : public testing::Test {
+class ClockSteps : public ::testing::Test {
  protected:
   using Verdict = ClockCheck::Verdict;
   static constexpr Duration kYear = 365 * kDay;

@@ -20,7 +20,6 @@
 #include <utility>
 #include <vector>
 
-#include "net/client/client.h"
 #include "raft/base/error.h"
 #include "raft/base/function.h"
 #include "raft/base/payload.h"
@@ -42,12 +41,14 @@
 #include "storage/columns/value_splitter.h"
 #include "storage/format/byte_order.h"
 #include "storage/format/checksums.h"
+#include "storage/format/decoded_record.h"
 #include "storage/format/level.h"
 #include "storage/format/record_batch.h"
 #include "storage/log/log.h"
 #include "storage/log/log_reader.h"
 #include "storage/log/manifest.h"
 #include "storage/log/segment.h"
+#include "storage/query/count_types.h"
 #include "storage/query/exec/count_sink.h"
 #include "storage/query/pipeline/executor.h"
 #include "storage/query/pipeline/pipeline.h"

@@ -307,7 +307,7 @@ TEST(Options, RetentionBytesMustFitInInt64) {
     ASSERT_FALSE(refused) << text;
     EXPECT_EQ(refused.error().code(), Errc::kInvalidArgument);
     EXPECT_THAT(refused.error().message(),
-                testing::AllOf(HasSubstr("streams.retention_bytes"), HasSubstr("is too large")));
+                ::testing::AllOf(HasSubstr("streams.retention_bytes"), HasSubstr("is too large")));
   }
 }
 
@@ -325,10 +325,10 @@ TEST(Options, TextWithoutQuotesIsExplained) {
   constexpr const char* kHint = "; strings must be quoted, as in listen = \"127.0.0.1:7400\"";
   for (const char* file : {"listen = 127.0.0.1:7711\n", "groups = 1\ndata = /srv/lignum\n",
                            "[log]\nlevel = info", "[streams]\nretention = 30d\n"}) {
-    EXPECT_THAT(error_of(file), testing::EndsWith(kHint)) << file;
+    EXPECT_THAT(error_of(file), ::testing::EndsWith(kHint)) << file;
   }
   for (const char* file : {"data = \"/srv\n", "groups = \n", "groups = # none\n", "groups\n"}) {
-    EXPECT_THAT(error_of(file), testing::Not(HasSubstr("must be quoted"))) << file;
+    EXPECT_THAT(error_of(file), ::testing::Not(HasSubstr("must be quoted"))) << file;
   }
 }
 
@@ -345,7 +345,7 @@ TEST(Options, CheckConfigCountsValuesThatDiffer) {
 }
 
 TEST(ConfigFile, ReadErrorsNameFileAndCause) {
-  const std::string directory = testing::TempDir();
+  const std::string directory = ::testing::TempDir();
   const auto refused = [](const std::string& name, const std::string& why) {
     const auto text = read_config_file(name);
     ASSERT_FALSE(text) << name;
@@ -369,7 +369,7 @@ TEST(Options, ValuesAreOneLineOfText) {
     Settings settings;
     const auto applied = apply_setting(settings, "data", value, "LOGD_DATA");
     ASSERT_FALSE(applied.has_value());
-    EXPECT_THAT(applied.error().message(), testing::HasSubstr("UTF-8"));
+    EXPECT_THAT(applied.error().message(), ::testing::HasSubstr("UTF-8"));
   }
   Settings settings;
   ASSERT_TRUE(apply_setting(settings, "data", "/d\xC3\xA4\xE2\x82\xAC\xF0\x9F\x98\x80 \"\\", "x")

@@ -16,7 +16,7 @@
 namespace lignum::server::syslog::connection_table_test {
 namespace {
 
-class SyslogConnections : public testing::Test {
+class SyslogConnections : public ::testing::Test {
  protected:
   using Leases = std::vector<std::unique_ptr<ConnectionTable::Lease>>;
 
