@@ -3,6 +3,13 @@
 # All programs with a test that has the label `threads`, for ThreadSanitizer.
 add_custom_target(threads_tests)
 
+# The programs that only slow tests run. `./dev test` builds them when it is asked for such tests.
+add_custom_target(slow_programs)
+function(lignum_slow_program name)
+  set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+  add_dependencies(slow_programs ${name})
+endfunction()
+
 # lignum_test(NAME [SOURCES source...] [LIBRARIES library...] [LABELS label...])
 #
 # A program. Each one repeats the compilation of GoogleTest and of the headers that it tests, so add
@@ -14,6 +21,9 @@ function(lignum_test name)
   lignum_compile_as(${name} test)
   set_property(TARGET ${name} PROPERTY LIGNUM_LABELS ${ARG_LABELS})
   lignum_test_sources(${name} SOURCES ${ARG_SOURCES})
+  if(slow IN_LIST ARG_LABELS)
+    lignum_slow_program(${name})
+  endif()
 
   set(seconds 300)
   if(LIGNUM_SANITIZE)
@@ -24,6 +34,7 @@ function(lignum_test name)
   file(GENERATE OUTPUT ${script} CONTENT
 "$<JOIN:$<TARGET_PROPERTY:${name},LIGNUM_SOURCE_LABELS>,\n>
 set(program [[$<TARGET_FILE:${name}>]])
+set(labels [[${ARG_LABELS}]])
 set(seconds ${seconds})
 include([[${CMAKE_CURRENT_FUNCTION_LIST_DIR}/support/discover_tests.cmake]])
 ")

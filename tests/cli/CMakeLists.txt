@@ -43,5 +43,6 @@ lignum_test_sources(cli_tests LABELS threads
     input/input_file_test.cc)
 
 # This test intercepts system calls, so it needs a program of its own.
-lignum_test(rotation_race_test SOURCES agent/rotation_race_test.cc LIBRARIES lignum_cli ZLIB::ZLIB)
+lignum_test(rotation_race_test
+  SOURCES agent/rotation_race_test.cc LIBRARIES lignum_cli ZLIB::ZLIB LABELS slow)
 target_link_options(rotation_race_test PRIVATE LINKER:--wrap=statx,--wrap=pread)

@@ -7,6 +7,7 @@ else()
   add_executable(replay_corpus replay_main.cc)
   target_link_libraries(replay_corpus PRIVATE lignum_app lignum_cli lignum_sim)
   lignum_compile_as(replay_corpus front_end)
+  lignum_slow_program(replay_corpus)
 endif()
 
 function(lignum_fuzz source) # library...
@@ -23,7 +24,7 @@ function(lignum_fuzz source) # library...
     set(replay replay_corpus ${thing})
   endif()
   add_test(NAME fuzz_${thing} COMMAND ${replay} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${thing})
-  set_tests_properties(fuzz_${thing} PROPERTIES TIMEOUT 300)
+  set_tests_properties(fuzz_${thing} PROPERTIES LABELS slow TIMEOUT 300)
 endfunction()
 
 lignum_fuzz(cli_input_fuzz.cc lignum_cli)

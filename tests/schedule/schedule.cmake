@@ -3,7 +3,8 @@
 
 # `./dev test` leaves these out unless it is given --all. A test belongs here if it takes more than
 # about 5 s of CPU time, is a variant of another end-to-end test, or needs a browser or a third-party
-# server. The main test of each feature, and of each guarantee in the README, stays in the default set.
+# server. A few programs that take long to compile have the label in their own CMakeLists.txt. The main
+# test of each feature, and of each guarantee in the README, stays in the default set.
 set(slow_tests
   Addresses.FindsAllNodesFromOneKnownAddress Addresses.IsolatedNodeLogsHowToRejoin
   Addresses.NodeCanReuseAddressOfLostNode Addresses.RecoversWhenNodesSwapAddresses
@@ -23,7 +24,7 @@ set(slow_tests
   Live.FeaturesWorkDuringFaults Live.InterruptedRunLeavesNoProcesses
   Live.ClientsSucceedWhileALinkIsBroken
   ManyNodes.AgentResumesAfterClusterGrows ManyNodes.UnresponsiveNodeDoesNotStallClients
-  Memory.SurvivesOverloadInSmallContainer RequestMemory.ReadsAreCharged
+  Memory.SurvivesOverloadInSmallContainer
   SecurityTest.EnablingUsersAndRotatingTokenLosesNoRecord
   Simulator.EveryBuggifyPointFiresWithoutViolation Simulator.GrowingClusterReachesTargetPlacement
   Simulator.KafkaClientsAreDeterministicAndMakeProgress

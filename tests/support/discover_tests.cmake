@@ -1,14 +1,15 @@
 # Declares each test of a GoogleTest program to ctest. CMake's gtest_discover_tests() cannot label
 # tests by their source file.
 #
-# The including file, which lignum_test() generates, sets `program`, its timeout in `seconds`, and
-# `labels_of_SOURCE` for each source. For tests/schedule, this file sets `tests_of_SOURCE` and
-# `program_of_SOURCE`, and extends the list `test_sources`.
+# The including file, which lignum_test() generates, sets `program`, its `labels`, its timeout in
+# `seconds`, and `labels_of_SOURCE` for each source. For tests/schedule, this file sets
+# `tests_of_SOURCE` and `program_of_SOURCE`, and extends the list `test_sources`.
 
 if(NOT EXISTS "${program}")
   # This test fails, so that an incomplete build cannot pass.
   cmake_path(GET program FILENAME name)
   add_test(${name}_NOT_BUILT "${program}")
+  set_tests_properties(${name}_NOT_BUILT PROPERTIES LABELS "${labels}")
   return()
 endif()
 

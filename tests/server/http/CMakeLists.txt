@@ -27,7 +27,7 @@ target_compile_options(server_app_tests PRIVATE -Wno-deprecated-declarations)
 if(NOT LIGNUM_SANITIZE)
   lignum_test(http_memory_tests
     SOURCES request_memory_test.cc http_client.cc
-    LIBRARIES lignum_app LABELS threads)
+    LIBRARIES lignum_app LABELS slow threads)
 endif()
 
 foreach(test admin certificate_expiry corruption counts isolation logql_inputs logql_model memory
