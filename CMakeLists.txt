@@ -232,6 +232,8 @@ if(NOT LIGNUM_STATIC)
   add_subdirectory(jepsen)
 endif()
 add_subdirectory(server/deploy)
+# ./dev builds this along with `all`, also in the presets without tests (tests/cpp_test.cmake).
+add_custom_target(slow_programs)
 if(LIGNUM_TESTS)
   enable_testing()
   find_package(GTest REQUIRED)

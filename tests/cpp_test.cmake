@@ -3,8 +3,7 @@
 # All programs with a test that has the label `threads`, for ThreadSanitizer.
 add_custom_target(threads_tests)
 
-# The programs that only slow tests run. `./dev test` builds them when it is asked for such tests.
-add_custom_target(slow_programs)
+# Marks a program that only slow tests run. `./dev test` builds it only if its arguments select tests.
 function(lignum_slow_program name)
   set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
   add_dependencies(slow_programs ${name})
@@ -13,7 +12,8 @@ endfunction()
 # lignum_test(NAME [SOURCES source...] [LIBRARIES library...] [LABELS label...])
 #
 # A program. Each one repeats the compilation of GoogleTest and of the headers that it tests, so add
-# new files to an existing program. The LABELS apply to all its tests.
+# new files to an existing program. The LABELS apply to all its tests, and `slow` also makes it one
+# of the slow_programs.
 function(lignum_test name)
   cmake_parse_arguments(ARG "" "" "SOURCES;LIBRARIES;LABELS" ${ARGN})
   add_executable(${name})

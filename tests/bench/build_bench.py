@@ -1,6 +1,6 @@
 """Measures how long a newcomer waits for `./dev demo` and `./dev test`.
 
-    python3 -Bm tests.bench.build_bench v1.1.0 HEAD
+    python3 -Bm tests.bench.build_bench HEAD~10 HEAD
 
 Each commit is cloned into a temporary directory, and built there with an empty compiler cache.
 Installing the packages is not measured. Leave the machine idle, because other work slows the
@@ -8,7 +8,8 @@ compiler even in CPU time.
 
 With several commits, the last columns have the ratios to the first. The speed of a virtual machine
 changes within minutes, so the commits are compiled at the same time, and the wall times of the
-builds are left out. Their tests run one after the other.
+builds are left out. That needs 5 GB of memory per core for each commit. Their tests run one after
+the other.
 """
 
 import argparse

@@ -5,6 +5,10 @@
 # `seconds`, and `labels_of_SOURCE` for each source. For tests/schedule, this file sets
 # `tests_of_SOURCE` and `program_of_SOURCE`, and extends the list `test_sources`.
 
+# The default set does not rebuild a slow program, which may therefore name sources that are gone.
+if(DEFINED ENV{LIGNUM_TEST_QUICKLY} AND "slow" IN_LIST labels)
+  return()
+endif()
 if(NOT EXISTS "${program}")
   # This test fails, so that an incomplete build cannot pass.
   cmake_path(GET program FILENAME name)
@@ -22,6 +26,9 @@ foreach(test IN LISTS tests)
   endif()
   set(name ${CMAKE_MATCH_1})
   set(source ${CMAKE_MATCH_2})
+  if(NOT DEFINED labels_of_${source})
+    set(labels_of_${source} ${labels})
+  endif()
   add_test(${name} "${program}" --gtest_filter=${name})
   set_tests_properties(${name} PROPERTIES
     LABELS "${labels_of_${source}}" TIMEOUT ${seconds} SKIP_REGULAR_EXPRESSION "\\[  SKIPPED \\]")
