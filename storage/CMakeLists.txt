@@ -183,6 +183,7 @@ lignum_library(lignum_storage
     object/ca_bundle.cc
     object/directory_store.cc
     object/s3_credentials.cc
+    object/s3_lifecycle.cc
     object/s3_store.cc
     object/store_url.cc
     verify/verify.cc

@@ -89,7 +89,7 @@ class BackupSchedule::Worker {
   // Returns the descriptions of the expiries since the last call, for the audit log.
   std::vector<std::string> take_expiries() EXCLUDES(mutex_);
   wire::BackupStatus status() const EXCLUDES(mutex_);
-  std::vector<NodeProblem> problems() const;
+  std::vector<NodeProblem> problems() const EXCLUDES(mutex_);
 
  private:
   using Clock = std::chrono::steady_clock;
@@ -108,6 +108,9 @@ class BackupSchedule::Worker {
   Result<Duration> turn(const Node& node) EXCLUDES(mutex_);
   Result<Duration> check_backups(storage::ObjectStore& store, const net::BackupKeys& keys)
       EXCLUDES(mutex_);
+  // Lists the settings of a tier's bucket that are unsafe or unknown. A lifecycle rule that is
+  // unsafe pauses offloading, and is listed as that.
+  void check_bucket(storage::ObjectStore& store, const Node& node) EXCLUDES(mutex_);
   // True if the store holds a tier, and this cluster has not published to it for an interval. The
   // store cannot tell that, because its backups may come from a clone of the data directories.
   Result<bool> is_publication_due(storage::ObjectStore& store, const Node& node);
@@ -139,7 +142,6 @@ class BackupSchedule::Worker {
   const YieldHandlerFactory yield_handler_;
   // Cancels the current iteration.
   std::atomic<bool> interrupted_ = false;
-  std::atomic<bool> tier_unversioned_ = false;
   std::atomic<bool> tier_inherited_ = false;
   // Accessed only by the worker thread, or by a thread that it waits for.
   Clock::time_point next_expiry_;
@@ -164,6 +166,7 @@ class BackupSchedule::Worker {
   std::string held_ GUARDED_BY(mutex_);
   WallTime warnings_of_ GUARDED_BY(mutex_);
   std::string progress_ GUARDED_BY(mutex_);
+  std::vector<NodeProblem> bucket_problems_ GUARDED_BY(mutex_);
 };
 
 void BackupSchedule::Worker::run() {
@@ -212,7 +215,7 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   TRY_ASSIGN(store, storage::open_store(options_.backup_url, interrupted_));
   net::BackupKeys keys{.clusters = {node.cluster_key}};
   TRY_ASSIGN(due, check_backups(*store, keys));
-  tier_unversioned_ = node.has_tiered_streams() && store->has_versioning_off();
+  check_bucket(*store, node);
   TRY_ASSIGN(parent, net::BackupRepository(*store, cluster_).parent());
   tier_inherited_ = parent != nullptr;
   // Read on every node, so that a missing file is reported before that node becomes the leader.
@@ -243,6 +246,33 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
   next_publication_ = Clock::now() + options_.backup_interval;
   TRY_ASSIGN(next, check_backups(*store, keys));
   return copy_inherited({*store, cluster_, keys}, next);
+}
+
+void BackupSchedule::Worker::check_bucket(storage::ObjectStore& store, const Node& node) {
+  using Verdict = storage::StoreCheck::Verdict;
+  std::vector<NodeProblem> problems;
+  if (node.has_tiered_streams()) {
+    const auto versioning = store.check_versioning();
+    if (versioning && versioning->verdict == Verdict::kUnsafe) {
+      problems.push_back({.code = "tier_unversioned",
+                          .text = "it could not recover a deleted object of the tier, because " +
+                                  versioning->reason});
+    }
+    // A store that fails only these requests must still get its backups.
+    std::vector<std::string> unknown;
+    for (const auto& check : {versioning, store.check_lifecycle(cluster_ + "/")}) {
+      if (!check) unknown.push_back(check.error().message());
+      if (check && check->verdict == Verdict::kUnknown) unknown.push_back(check->reason);
+    }
+    if (!unknown.empty()) {
+      problems.push_back({.code = "tier_unchecked",
+                          .text = "it cannot check the settings of the tier's bucket",
+                          .detail = fmt::format("{}", fmt::join(unknown, "; "))});
+    }
+  }
+  if (interrupted_) return;
+  const MutexLock lock(mutex_);
+  bucket_problems_ = std::move(problems);
 }
 
 Result<Duration> BackupSchedule::Worker::copy_inherited(net::BackupRepository repository,
@@ -497,11 +527,8 @@ wire::BackupStatus BackupSchedule::Worker::status() const {
 }
 
 std::vector<NodeProblem> BackupSchedule::Worker::problems() const {
-  std::vector<NodeProblem> problems;
-  if (tier_unversioned_) {
-    problems.push_back(
-        {.code = "tier_unversioned", .text = "it offloads records to a bucket without versioning"});
-  }
+  const MutexLock lock(mutex_);
+  std::vector<NodeProblem> problems = bucket_problems_;
   if (tier_inherited_) {
     problems.push_back({.code = "tier_inherited",
                         .text = "it still reads offloaded records from the restored backup"});

@@ -11,6 +11,7 @@
 #include "raft/base/types.h"
 #include "server/base/tier_store.h"
 #include "storage/log/column_bundle.h"
+#include "storage/object/object_store.h"
 
 namespace lignum::server {
 
@@ -48,8 +49,10 @@ Result<void> BackupTierStore::check(GroupId group, const schema::BundleRecord& s
   TRY_ASSIGN(connection, connect_());
   TRY(net::BackupRepository(*connection.store, cluster_, connection.keys)
           .bundles_of(group, sublist));
-  TRY_ASSIGN(risks, connection.store->lifecycle_risks(cluster_ + "/"));
-  if (!risks.empty()) return fail(Errc::kUnavailable, risks.front());
+  TRY_ASSIGN(rules, connection.store->check_lifecycle(cluster_ + "/"));
+  // If the key may not read the rules, the status says so. A pause would fill the disks instead.
+  if (rules.verdict == storage::StoreCheck::Verdict::kUnsafe)
+    return fail(Errc::kUnavailable, rules.reason);
   return {};
 }
 

@@ -50,6 +50,14 @@ struct StorePolicy {
   std::vector<std::string> warnings{};
 };
 
+// What a check of one of the store's settings has found.
+struct StoreCheck {
+  enum class Verdict : std::uint8_t { kSafe, kUnsafe, kUnknown };
+  Verdict verdict = Verdict::kSafe;
+  // Why the setting is unsafe, or could not be checked.
+  std::string reason{};
+};
+
 // Objects have names like "directory/name", made of letters, digits, '-' and '/'. Writes are
 // atomic. Not thread-safe; every method blocks. If put() or remove() fails, the change may or may
 // not have been applied.
@@ -85,15 +93,14 @@ class ObjectStore {
   // Returns the store's settings. Call this after put(), because some settings show only in the
   // reply to a write.
   [[nodiscard]] virtual Result<StorePolicy> policy() { return StorePolicy(); }
-  // Returns a sentence for each rule that expires or archives objects whose names begin with
-  // `prefix`. Call this after get() or put(): a key that may not read the rules learns of them only
-  // from such a reply.
-  [[nodiscard]] virtual Result<std::vector<std::string>> lifecycle_risks(
-      const std::string& /*prefix*/) {
+  // Unsafe if a lifecycle rule may expire or archive objects whose names begin with `prefix`. Call
+  // this after get() or put(): a key that may not read the rules learns of them only from such a
+  // reply. Both checks fail only if the store is unavailable.
+  [[nodiscard]] virtual Result<StoreCheck> check_lifecycle(const std::string& /*prefix*/) {
     return {};
   }
-  // True if the store says that it could keep old versions of objects, but does not.
-  [[nodiscard]] virtual bool has_versioning_off() { return false; }
+  // Unsafe if a bucket cannot bring back deleted objects, because it keeps or lists no versions.
+  [[nodiscard]] virtual Result<StoreCheck> check_versioning() { return {}; }
   // Extends the lock of an object to at least `until`, by the clock of the store; never shortens
   // it. policy() must have returned a lock period.
   [[nodiscard]] virtual Result<void> lock(const std::string& /*name*/, WallTime /*until*/) {

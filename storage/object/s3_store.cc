@@ -15,9 +15,9 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
-#include <ranges>
 #include <set>
 #include <span>
 #include <sstream>
@@ -28,6 +28,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include "raft/base/check.h"
 #include "raft/base/error.h"
 #include "raft/base/function.h"
@@ -36,6 +37,7 @@
 #include "storage/io/sleep.h"
 #include "storage/object/object_store.h"
 #include "storage/object/s3_credentials.h"
+#include "storage/object/s3_lifecycle.h"
 #include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
@@ -168,41 +170,21 @@ bool is_retryable(const S3Reply& reply) {
          reply.code == "IncompleteBody" || reply.code == "OperationAborted";
 }
 
-// Objects of these storage classes have to be retrieved before they can be read.
-bool is_archive_class(std::string_view name) { return name == "GLACIER" || name == "DEEP_ARCHIVE"; }
-
 // Returns an empty tree if there is no such element.
 Xml child_of(const Xml& tree, const char* path) {
   const auto child = tree.get_child_optional(path);
   return child ? *child : Xml();
 }
 
-// Says what a lifecycle rule does to current objects below `prefix`. Empty if it does no harm.
-std::string_view risk_of_rule(const Xml& rule, const std::string& prefix) {
-  const std::string scope =
-      rule.get("Prefix", rule.get("Filter.Prefix", rule.get("Filter.And.Prefix", "")));
-  // Backups have no tags.
-  const bool needs_tag =
-      rule.get_child_optional("Filter.Tag.Key") || rule.get_child_optional("Filter.And.Tag.Key");
-  const bool overlaps = prefix.starts_with(scope) || scope.starts_with(prefix);
-  if (rule.get("Status", "") != "Enabled" || needs_tag || !overlaps) return {};
-  if (rule.get("Expiration.Days", 0) > 0 || !rule.get("Expiration.Date", "").empty()) {
-    return "deletes objects by age";
-  }
-  for (const auto& [kind, action] : rule) {
-    if (kind == "Transition" && is_archive_class(action.get("StorageClass", ""))) {
-      return "moves objects to an archive storage class";
-    }
-  }
-  return {};
-}
+// Returns the query for a page of a listing. `previous` is the page before it, or empty.
+using S3Listing = std::string (*)(const std::string& prefix, const Xml& previous);
 
-// The parameters and elements of a paginated listing.
-struct S3Listing {
-  const char* root;
-  // Returns the query for a page. `previous` is the page before it, or empty.
-  std::string (*query)(const std::string& prefix, const Xml& previous);
-};
+// Returns the root element of a listing, or null if `reply` is none. Google Cloud Storage also
+// lists versions in a ListBucketResult.
+const Xml* page_of(const Xml& reply) {
+  const auto page = reply.get_child_optional("ListBucketResult");
+  return (page ? page : reply.get_child_optional("ListVersionsResult")).get_ptr();
+}
 
 // "name=VALUE&" if the page has the element.
 std::string marker_of(const Xml& page, const char* element, std::string_view name) {
@@ -211,18 +193,35 @@ std::string marker_of(const Xml& page, const char* element, std::string_view nam
 }
 
 // ListObjectsV2.
-constexpr S3Listing kCurrentObjects{
-    .root = "ListBucketResult", .query = [](const std::string& prefix, const Xml& previous) {
-      return marker_of(previous, "NextContinuationToken", "continuation-token") +
-             "delimiter=%2F&list-type=2&prefix=" + escaped(prefix);
-    }};
-// ListObjectVersions. The versions of an object come newest first.
-constexpr S3Listing kAllVersions{
-    .root = "ListVersionsResult", .query = [](const std::string& prefix, const Xml& previous) {
-      return fmt::format("delimiter=%2F&{}prefix={}&{}versions=",
-                         marker_of(previous, "NextKeyMarker", "key-marker"), escaped(prefix),
-                         marker_of(previous, "NextVersionIdMarker", "version-id-marker"));
-    }};
+std::string current_objects(const std::string& prefix, const Xml& previous) {
+  return marker_of(previous, "NextContinuationToken", "continuation-token") +
+         "delimiter=%2F&list-type=2&prefix=" + escaped(prefix);
+}
+
+// ListObjectVersions. Google Cloud Storage has its own names for the two markers.
+std::string all_versions(const std::string& prefix, const Xml& previous) {
+  return fmt::format("delimiter=%2F&{}{}{}prefix={}&{}versions=",
+                     marker_of(previous, "NextGenerationMarker", "generation-marker"),
+                     marker_of(previous, "NextKeyMarker", "key-marker"),
+                     marker_of(previous, "NextMarker", "marker"), escaped(prefix),
+                     marker_of(previous, "NextVersionIdMarker", "version-id-marker"));
+}
+
+// Returns the query that downloads the version that this element of a listing describes.
+std::string version_query(const Xml& version) {
+  const std::string id = version.get("VersionId", "");
+  return id.empty() ? "generation=" + escaped(version.get("Generation", ""))
+                    : "versionId=" + escaped(id);
+}
+
+// Turns the failure to read a setting into the result of its check, unless it may pass.
+Result<StoreCheck> unchecked(const Error& error, std::string_view setting,
+                             std::string_view permissions) {
+  if (error.may_retry() || error.code() == Errc::kCancelled) return std::unexpected(error);
+  return StoreCheck{.verdict = StoreCheck::Verdict::kUnknown,
+                    .reason = fmt::format("cannot read {}, for which Amazon S3 requires {}: {}",
+                                          setting, permissions, error.message())};
+}
 
 // A header callback that sets `*complete` at the end of the header. libcurl 7.88 reports success,
 // with an empty body, if the connection closes before that.
@@ -253,8 +252,8 @@ class S3Store final : public ObjectStore {
   Result<void> remove(const std::string& name) override;
   Result<WallTime> now() override;
   Result<StorePolicy> policy() override;
-  Result<std::vector<std::string>> lifecycle_risks(const std::string& prefix) override;
-  bool has_versioning_off() override;
+  Result<StoreCheck> check_lifecycle(const std::string& prefix) override;
+  Result<StoreCheck> check_versioning() override;
   Result<void> lock(const std::string& name, WallTime until) override;
   Result<void> include_old_versions() override;
   OldVersion get_old_version(const std::string& name,
@@ -285,23 +284,27 @@ class S3Store final : public ObjectStore {
   [[nodiscard]] Result<void> renew_credentials_if_due();
   // Returns a header of the last reply, or an empty string.
   [[nodiscard]] std::string header(const char* name) const;
+  // True if the last reply says that its object will expire.
+  [[nodiscard]] bool has_expiry_date() const {
+    return !header("x-amz-expiration").empty() || !header("x-goog-expiration").empty();
+  }
   [[nodiscard]] Error explain(const S3Request& request, const S3Reply& reply) const;
   // Repeats the request while that may help. Returns the body of a successful reply.
   [[nodiscard]] Result<std::vector<std::byte>> send(const S3Request& request);
   // Calls `visit` with each element of the pages that list a directory.
   [[nodiscard]] Result<void> walk(
-      const S3Listing& listing, const std::string& prefix,
+      S3Listing listing, const std::string& prefix,
       const CopyableFunction<Result<void>(const std::string&, const Xml&)>& visit);
   // Reads an element of a listing.
   [[nodiscard]] Result<StoredObject> listed_object(const Xml& element) const;
   // Passes each object or version in `directory` to `visit`.
-  [[nodiscard]] Result<void> walk_objects(const S3Listing& listing, std::string_view directory,
+  [[nodiscard]] Result<void> walk_objects(S3Listing listing, std::string_view directory,
                                           const Visitor& visit);
-  // Reads a subresource of the bucket, such as "lifecycle". Empty if the bucket has none, or the
-  // store does not know it.
-  [[nodiscard]] Result<Xml> bucket_setting(const std::string& name);
-  [[nodiscard]] std::vector<std::string> risks_of(const Xml& lifecycle,
-                                                  const std::string& prefix) const;
+  // Reads a subresource of the bucket, such as "lifecycle", and returns its element `root`. That
+  // is empty if the store says that the bucket has no such setting.
+  [[nodiscard]] Result<Xml> bucket_setting(const std::string& name, const char* root);
+  // False if the store cannot list versions.
+  [[nodiscard]] Result<bool> lists_versions();
 
   S3Options options_;
   const std::atomic<bool>& stop_;
@@ -512,18 +515,18 @@ Result<std::vector<std::byte>> S3Store::send(const S3Request& request) {
 }
 
 Result<void> S3Store::walk(
-    const S3Listing& listing, const std::string& prefix,
+    S3Listing listing, const std::string& prefix,
     const CopyableFunction<Result<void>(const std::string&, const Xml&)>& visit) {
-  const std::string first = listing.query(prefix, Xml());
+  const std::string first = listing(prefix, Xml());
   std::string query = first;
   while (true) {
     TRY_ASSIGN(body, send({.method = "GET", .query = query}));
     const Xml tree = parse_xml(body);
-    const auto page = tree.get_child_optional(listing.root);
-    if (!page) return std::unexpected(not_understood());
+    const Xml* const page = page_of(tree);
+    if (page == nullptr) return std::unexpected(not_understood());
     for (const auto& [kind, element] : *page) TRY(visit(kind, element));
     if (page->get("IsTruncated", "") != "true") return {};
-    const std::string last = std::exchange(query, listing.query(prefix, *page));
+    const std::string last = std::exchange(query, listing(prefix, *page));
     // A partial listing must not be mistaken for a complete one.
     if (query == last || query == first) return std::unexpected(not_understood());
   }
@@ -539,7 +542,7 @@ Result<StoredObject> S3Store::listed_object(const Xml& element) const {
                       .archived = is_archive_class(element.get("StorageClass", ""))};
 }
 
-Result<void> S3Store::walk_objects(const S3Listing& listing, std::string_view directory,
+Result<void> S3Store::walk_objects(S3Listing listing, std::string_view directory,
                                    const Visitor& visit) {
   const std::string prefix = fmt::format("{}{}/", options_.prefix, directory);
   return walk(listing, prefix, [&](const std::string& kind, const Xml& element) -> Result<void> {
@@ -555,20 +558,30 @@ Result<void> S3Store::walk_objects(const S3Listing& listing, std::string_view di
 
 Result<StoredObjects> S3Store::list(std::string_view directory) {
   StoredObjects objects;
-  const auto add = [&objects](const std::string& name, const StoredObject& object) {
-    StoredObject& known = objects.try_emplace(name, object).first->second;
-    known.bytes = object.bytes;
-    known.archived = known.archived && object.archived;
+  TRY(walk_objects(
+      current_objects, directory,
+      [&](const std::string& name, const StoredObject& object) { objects.emplace(name, object); }));
+  if (!old_versions_) return objects;
+  // The versions of an object are listed together, but stores differ in their order.
+  const StoredObject* previous = nullptr;
+  WallTime oldest;
+  const auto add_version = [&](const std::string& name, const StoredObject& version) {
+    StoredObject& known = objects.try_emplace(name, version).first->second;
+    if (std::exchange(previous, &known) != &known || version.written <= oldest) {
+      oldest = version.written;
+      known.bytes = version.bytes;
+    }
+    known.written = std::max(known.written, version.written);
+    known.archived = known.archived && version.archived;
   };
-  TRY(walk_objects(kCurrentObjects, directory, add));
-  if (old_versions_) TRY(walk_objects(kAllVersions, directory, add));
+  TRY(walk_objects(all_versions, directory, add_version));
   return objects;
 }
 
 Result<void> S3Store::scan(std::string_view directory, const Visitor& visit) {
   // The versions of an object must be merged, which takes the whole listing.
   if (old_versions_) return ObjectStore::scan(directory, visit);
-  return walk_objects(kCurrentObjects, directory, visit);
+  return walk_objects(current_objects, directory, visit);
 }
 
 Result<std::vector<std::string>> S3Store::directories() {
@@ -581,8 +594,8 @@ Result<std::vector<std::string>> S3Store::directories() {
     names.insert(path.substr(std::min(path.size(), options_.prefix.size())));
     return {};
   };
-  TRY(walk(kCurrentObjects, options_.prefix, add));
-  if (old_versions_) TRY(walk(kAllVersions, options_.prefix, add));
+  TRY(walk(current_objects, options_.prefix, add));
+  if (old_versions_) TRY(walk(all_versions, options_.prefix, add));
   return std::vector<std::string>(names.begin(), names.end());
 }
 
@@ -598,7 +611,7 @@ Result<StoredObject> S3Store::find(const std::string& name) {
 
 Result<std::vector<std::byte>> S3Store::get(const std::string& name) {
   auto bytes = send({.method = "GET", .name = name});
-  expires_ = expires_ || (bytes && !header("x-amz-expiration").empty());
+  expires_ = expires_ || (bytes && has_expiry_date());
   return bytes;
 }
 
@@ -608,7 +621,7 @@ Result<void> S3Store::put(const std::string& name, Bytes bytes) {
   TRY(send({.method = "PUT", .name = name, .body = bytes, .md5 = md5}));
   const std::string version = header("x-amz-version-id");
   versioned_ = versioned_ || (!version.empty() && version != "null");
-  expires_ = expires_ || !header("x-amz-expiration").empty();
+  expires_ = expires_ || has_expiry_date();
   if (header("ETag").contains(encode_hex(md5))) return {};
   // With some kinds of encryption the ETag is not the MD5.
   TRY_ASSIGN(stored, get(name));
@@ -631,56 +644,91 @@ Result<WallTime> S3Store::now() {
   return std::unexpected(not_understood());
 }
 
-Result<Xml> S3Store::bucket_setting(const std::string& name) {
+Result<Xml> S3Store::bucket_setting(const std::string& name, const char* root) {
   const auto body = send({.method = "GET", .query = name + "="});
-  if (body) return parse_xml(*body);
-  const Errc code = body.error().code();
-  if (code == Errc::kProtocol || code == Errc::kIo) return Xml();
+  if (body) {
+    const Xml reply = parse_xml(*body);
+    if (reply.count(root) == 0) return std::unexpected(not_understood());
+    return child_of(reply, root);
+  }
+  // explain() returns this code for the status 404.
+  if (body.error().code() == Errc::kProtocol) return Xml();
   return std::unexpected(body.error());
 }
 
-std::vector<std::string> S3Store::risks_of(const Xml& lifecycle, const std::string& prefix) const {
-  std::vector<std::string> warnings;
-  const auto warn = [&](std::string_view rule, std::string_view risk) {
-    warnings.push_back(fmt::format(
-        "{} of the bucket {}, but a restore also needs the old objects that a backup reuses; "
-        "exclude {} from it",
-        rule, risk, location(prefix)));
-  };
-  for (const auto& [kind, rule] : child_of(lifecycle, "LifecycleConfiguration")) {
-    const std::string_view risk = risk_of_rule(rule, options_.prefix + prefix);
-    if (!risk.empty()) warn(fmt::format("the lifecycle rule '{}'", rule.get("ID", "")), risk);
+Result<bool> S3Store::lists_versions() {
+  const auto body = send(
+      {.method = "GET", .query = "max-keys=1&prefix=" + escaped(options_.prefix) + "&versions="});
+  if (!body && body.error().code() != Errc::kProtocol && body.error().code() != Errc::kIo)
+    return std::unexpected(body.error());
+  const Xml reply = body ? parse_xml(*body) : Xml();
+  // A store that ignores the parameter lists the current objects.
+  const Xml* const page = page_of(reply);
+  return page != nullptr && page->count("Contents") == 0;
+}
+
+Result<StoreCheck> S3Store::check_lifecycle(const std::string& prefix) {
+  const auto rules = bucket_setting("lifecycle", "LifecycleConfiguration");
+  if (!rules) {
+    // The header is only a hint, because older versions of Ceph also send it for a rule that
+    // deletes noncurrent versions (ceph/ceph#69642).
+    TRY_ASSIGN(check,
+               unchecked(rules.error(), "the lifecycle rules", "s3:GetLifecycleConfiguration"));
+    if (!expires_) return check;
+    return StoreCheck{.verdict = StoreCheck::Verdict::kUnsafe,
+                      .reason =
+                          "the store's replies say that a lifecycle rule deletes objects by "
+                          "age, and Lignum " +
+                          check.reason};
   }
-  if (warnings.empty() && expires_) warn("a lifecycle rule", "deletes objects by age");
-  return warnings;
+  std::vector<std::string> harms;
+  for (const HarmfulRule& rule : harmful_rules(*rules, options_.prefix + prefix))
+    harms.push_back(fmt::format("the lifecycle rule {} of the bucket {}", rule.name, rule.harm));
+  if (harms.empty()) return {};
+  return StoreCheck{.verdict = StoreCheck::Verdict::kUnsafe,
+                    .reason = fmt::format("{}, but a restore also needs the old objects that a "
+                                          "backup reuses; exclude {} from it",
+                                          fmt::join(harms, ", and "), location(prefix))};
 }
 
-Result<std::vector<std::string>> S3Store::lifecycle_risks(const std::string& prefix) {
-  const auto lifecycle = bucket_setting("lifecycle");
-  if (!lifecycle && lifecycle.error().may_retry()) return std::unexpected(lifecycle.error());
-  return risks_of(lifecycle.value_or(Xml()), prefix);
-}
-
-bool S3Store::has_versioning_off() {
-  const Xml setting = bucket_setting("versioning").value_or(Xml());
-  return setting.count("VersioningConfiguration") > 0 &&
-         setting.get("VersioningConfiguration.Status", "") != "Enabled";
+Result<StoreCheck> S3Store::check_versioning() {
+  const auto setting = bucket_setting("versioning", "VersioningConfiguration");
+  if (setting && setting->get("Status", "") != "Enabled")
+    return StoreCheck{.verdict = StoreCheck::Verdict::kUnsafe, .reason = "versioning is off"};
+  // A key that may not read the setting can still learn that the store has no versions at all.
+  const auto lists = lists_versions();
+  if (lists && !*lists) {
+    return StoreCheck{.verdict = StoreCheck::Verdict::kUnsafe,
+                      .reason = "the store does not list old versions"};
+  }
+  if (setting && lists) return {};
+  return unchecked(setting ? lists.error() : setting.error(), "the versioning",
+                   "s3:GetBucketVersioning, s3:ListBucketVersions and s3:GetObjectVersion");
 }
 
 Result<StorePolicy> S3Store::policy() {
-  StorePolicy policy{.warnings = risks_of(bucket_setting("lifecycle").value_or(Xml()), "")};
+  StorePolicy policy;
+  // The next backup repeats a check that has failed, so this one need not fail with it.
+  const StoreCheck lifecycle = check_lifecycle("").value_or(StoreCheck());
+  if (lifecycle.verdict == StoreCheck::Verdict::kUnsafe)
+    policy.warnings.push_back(lifecycle.reason);
   // Object Lock requires versioning.
   if (!versioned_) return policy;
-  const auto setting = bucket_setting("object-lock");
+  const auto setting = bucket_setting("object-lock", "ObjectLockConfiguration");
   if (!setting) {
-    if (setting.error().code() == Errc::kCancelled) return std::unexpected(setting.error());
+    const Errc code = setting.error().code();
+    if (code == Errc::kCancelled) return std::unexpected(setting.error());
+    // A store that does not know the request has no locks. Nor has Cloudflare R2, which refuses the
+    // request, and returns version IDs although it keeps no versions.
+    if (code == Errc::kIo || code == Errc::kProtocol || !lists_versions().value_or(true))
+      return policy;
     policy.warnings.push_back(fmt::format(
         "the Object Lock settings of the bucket cannot be read, so no locks are extended: {}. The "
         "key needs s3:GetBucketObjectLockConfiguration",
         setting.error().message()));
     return policy;
   }
-  const Xml rule = child_of(*setting, "ObjectLockConfiguration.Rule.DefaultRetention");
+  const Xml rule = child_of(*setting, "Rule.DefaultRetention");
   const std::int64_t days =
       rule.get("Days", std::int64_t{0}) + 366 * rule.get("Years", std::int64_t{0});
   lock_mode_ = rule.get("Mode", "");
@@ -710,33 +758,33 @@ Result<void> S3Store::lock(const std::string& name, WallTime until) {
 }
 
 Result<void> S3Store::include_old_versions() {
-  const auto body = send(
-      {.method = "GET", .query = "max-keys=1&prefix=" + escaped(options_.prefix) + "&versions="});
-  old_versions_ = body && parse_xml(*body).count(kAllVersions.root) > 0;
-  // Other errors mean that the store has no versions.
-  if (body || body.error().code() == Errc::kProtocol || body.error().code() == Errc::kIo) return {};
-  return fail(body.error().code(),
+  const auto lists = lists_versions();
+  old_versions_ = lists.value_or(false);
+  if (lists) return {};
+  return fail(lists.error().code(),
               fmt::format("cannot search for deleted backups: {}. In a bucket with versioning the "
                           "key needs s3:ListBucketVersions and s3:GetObjectVersion",
-                          body.error().message()));
+                          lists.error().message()));
 }
 
 S3Store::OldVersion S3Store::get_old_version(const std::string& name,
                                              const CopyableFunction<bool(Bytes)>& is_intact) {
   if (!old_versions_) return std::nullopt;
   const std::string key = options_.prefix + name;
-  std::vector<std::string> ids;
-  TRY(walk(kAllVersions, key, [&](const std::string& kind, const Xml& element) -> Result<void> {
+  // The query of each version, by its time. A tie keeps the reverse of Amazon's order.
+  std::multimap<std::string, std::string> queries;
+  TRY(walk(all_versions, key, [&](const std::string& kind, const Xml& element) -> Result<void> {
     if (kind == "Version" && element.get("Key", "") == key &&
         element.get("IsLatest", "") != "true") {
-      ids.push_back(element.get("VersionId", ""));
+      const std::string written = element.get("LastModified", "");
+      queries.emplace_hint(queries.lower_bound(written), written, version_query(element));
     }
     return {};
   }));
   std::optional<Error> unreadable;
   // The oldest first: an attacker can only add newer ones.
-  for (const std::string& id : ids | std::views::reverse) {
-    auto bytes = send({.method = "GET", .name = name, .query = "versionId=" + escaped(id)});
+  for (const auto& [written, query] : queries) {
+    auto bytes = send({.method = "GET", .name = name, .query = query});
     if (bytes && is_intact(*bytes)) return *std::move(bytes);
     if (!bytes && !unreadable) unreadable = bytes.error();
   }

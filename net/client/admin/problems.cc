@@ -96,6 +96,9 @@ constexpr auto kProblemKinds = std::to_array<ProblemKind>({
      "Bring back what is missing, and keep the older backups. The backup is retried every hour."},
     {"tier_unversioned", "warning", "",
      "Enable versioning on the bucket, so that deleted or overwritten objects can be recovered."},
+    {"tier_unchecked", "warning", "",
+     "Let the key read the bucket's settings. Until then, check them yourself: versioning must be "
+     "on, and no rule may delete or archive current objects."},
     {"tier_inherited", "warning", "",
      "Keep the backups that this cluster was restored from. It copies their tier in the "
      "background."},

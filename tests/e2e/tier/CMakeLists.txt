@@ -1,5 +1,6 @@
 # Tiered storage.
 lignum_python_test(tier_clone)
+lignum_python_test(tier_providers)
 lignum_python_test(tier_publish)
 lignum_python_test(tier_readers TIMEOUT 180)
 lignum_python_test(tier_settings TIMEOUT 180)
