@@ -109,7 +109,6 @@ bool only_extends_rule(const json::object& before, const json::object& after) {
          (next == std::string::npos || is[next] == '|' || is[next] == ',');
 }
 
-// "12m" is easily meant as twelve months, so the unit is spelled out.
 std::string period_in_words(std::chrono::milliseconds period) {
   constexpr std::array<std::pair<std::int64_t, const char*>, 4> kUnits = {
       {{86'400'000, "day"}, {3'600'000, "hour"}, {60'000, "minute"}, {1000, "second"}}};

@@ -52,6 +52,7 @@
 #include "storage/format/checksums.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
+#include "storage/text/stream_settings_text.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -762,8 +763,9 @@ Result<Action> BackupCommand::prepare(const CLI::App& parsed, WallTime /*now*/) 
                               .claim = claim_,
                               .yes = yes_};
   if (retention_) {
-    TRY_ASSIGN(duration, flag_value("--retention", parse_wait(*retention_)));
-    options.retention = duration;
+    TRY_ASSIGN(age_ms, flag_value("--retention", parse_retention(*retention_)));
+    const std::chrono::milliseconds age(age_ms);
+    options.retention = age_ms < 0 || age > net::kKeepForever ? net::kKeepForever : age;
   }
   return with_access(run_backup_create, options);
 }

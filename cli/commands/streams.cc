@@ -191,7 +191,7 @@ using std::chrono::milliseconds;
 
 std::string retention_text(const StreamDescription& stream) {
   if (is_compacted_stream(stream)) return "newest per key";
-  std::string text = stream.retention ? human_duration(*stream.retention) : "forever";
+  std::string text = stream.retention ? exact_retention_period(*stream.retention) : "forever";
   if (stream.retention_bytes) text += ", " + human_bytes(*stream.retention_bytes);
   if (stream.local_retention)
     text += fmt::format(" ({} local)", age_limit_text(stream.local_retention->count()));
@@ -239,13 +239,6 @@ std::string describe_delete(const StreamDescription& stream, bool is_final) {
              silent.size() == 1 ? "" : "s", fmt::join(silent, ", "));
 }
 
-// Formats a retention losslessly, in the syntax of the flag.
-std::string retention_flag(milliseconds retention) {
-  if (retention.count() < 0) return "forever";
-  std::string text = human_duration(retention);
-  const auto again = parse_duration(text);
-  return again && *again == retention ? text : fmt::format("{}ms", retention.count());
-}
 std::string bytes_flag(std::int64_t bytes) {
   if (bytes < 0) return "unlimited";
   std::string_view unit = "B";
@@ -257,7 +250,6 @@ std::string bytes_flag(std::int64_t bytes) {
   return fmt::format("{}{}", bytes, unit);
 }
 std::string flag_text(const net::StreamSettingDef& def, std::int64_t value) {
-  if (def.print == age_limit_text) return retention_flag(milliseconds(value));
   return def.print == size_limit_text ? bytes_flag(value) : def.print(value);
 }
 

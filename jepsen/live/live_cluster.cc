@@ -102,7 +102,7 @@ std::vector<std::string> LiveCluster::flags(std::optional<std::uint32_t> join) c
   }
   if (options_.backups) {
     flags.insert(flags.end(), {"--backup-url", backup_directory(), "--backup-interval", "5s",
-                               "--backup-retention", "1m"});
+                               "--backup-retention", "1min"});
   }
   if (options_.steady)
     flags.insert(flags.end(), {"--access-max-staleness=10s", "--shutdown-delay=3s"});

@@ -8,6 +8,7 @@
 // If a finished or unfinished backup of the cluster is from a newer version of Lignum,
 // expire_backups() and remove_backups() fail with kUnsupported and delete nothing.
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -37,6 +38,10 @@ struct BackupAges {
 // Finds the newest backups in the repository. Ignores backups whose signer the repository's keys do
 // not accept, so that a forged backup cannot postpone the next one.
 [[nodiscard]] Result<BackupAges> read_ages(BackupRepository& repository);
+
+// Stands for the retention "forever". Expiry runs even then, because interrupted backups leave
+// orphans.
+inline constexpr std::chrono::days kKeepForever{36500};
 
 // Counts what expire_backups() or remove_backups() has deleted.
 struct Expired {

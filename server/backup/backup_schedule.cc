@@ -99,8 +99,6 @@ class BackupSchedule::Worker {
   static constexpr Duration kCheckIntervalWhileDue = 30 * kSecond;
   // The backoff after a failure doubles, up to the check interval.
   static constexpr Duration kFirstRetry = 5 * kSecond;
-  // Expiry runs even with the retention `forever`, because interrupted backups leave orphans.
-  static constexpr std::chrono::days kKeepForever{36500};
 
   // Returns the node's state for the next iteration, or nothing if the thread should exit.
   std::optional<Node> wait_until(Clock::time_point time) EXCLUDES(mutex_);
@@ -127,7 +125,7 @@ class BackupSchedule::Worker {
   Result<void> record_retention(net::BackupRepository repository, NodeId self) const;
   Result<Duration> longest_retention(net::BackupRepository& repository, const Node& node)
       EXCLUDES(mutex_);
-  Duration own_retention() const { return options_.backup_retention.value_or(kKeepForever); }
+  Duration own_retention() const { return options_.backup_retention.value_or(net::kKeepForever); }
   void expire(net::BackupRepository repository, const Node& node, const net::BackupResult& newest)
       EXCLUDES(mutex_);
   void note_failure(const Error& error) EXCLUDES(mutex_);
@@ -430,7 +428,7 @@ Result<Duration> BackupSchedule::Worker::longest_retention(net::BackupRepository
     report(Severity::kWarn,
            fmt::format("keeping backups longer than this node would, because backup.retention was "
                        "last set to {} on node {}; set the same value on every node",
-                       longest == kKeepForever
+                       longest == net::kKeepForever
                            ? "forever"
                            : human_duration(std::chrono::ceil<std::chrono::milliseconds>(longest)),
                        id.value()));

@@ -2152,7 +2152,7 @@ components:
         shard_count: {type: integer, format: int64, description: It can only grow.}
         retention:
           type: [string, "null"]
-          description: The age at which records are deleted, such as `30d`, or `forever`.
+          description: The age at which records are deleted, such as `30d` or `30min`, but not `30m`; or `forever`.
         retention_ms: {type: [integer, "null"], format: int64}
         retention_bytes:
           type: [integer, string, "null"]

@@ -303,7 +303,7 @@ std::string document_json(const Document& document, const DocumentSet& all, bool
   add_names("streams", document.streams());
   if (!document.streams().empty()) out["query"] = document.query();
   if (document.drop()) out["drop"] = true;
-  add_text("value", document.value());
+  add_text("value", setting_text(document.name(), document.value()));
   add_text("since", document.since());
   add_text("until", document.until());
   add_text("by", document.by());

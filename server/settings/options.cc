@@ -270,7 +270,7 @@ Result<void> check_audit_mode(std::string_view text) {
 }
 
 Result<milliseconds> parse_audit_retention(std::string_view text) {
-  return at_least(parse_period(text), milliseconds(std::chrono::days(90)),
+  return at_least(parse_retention_period(text), milliseconds(std::chrono::days(90)),
                   "must be at least 90d, or forever");
 }
 
@@ -291,16 +291,15 @@ Result<milliseconds> parse_shutdown_delay(std::string_view text) {
   return invalid(fmt::format("'{}' is not between 0s and 1m", text));
 }
 
-// These two accept more than the parsers of a stream's own settings do: spaces, and small sizes
-// without a unit. Existing configuration files may rely on that.
-Result<milliseconds> parse_default_retention(std::string_view text) {
-  return at_least(parse_period(text), milliseconds(1),
-                  "a retention of 0 would keep nothing; use forever for no limit");
+// The caller has handled "forever" and "unlimited".
+Result<milliseconds> parse_age_limit(std::string_view text) {
+  TRY_ASSIGN(age_ms, parse_retention(text));
+  return milliseconds(age_ms);
 }
 
-Result<std::uint64_t> parse_default_retention_bytes(std::string_view text) {
-  return at_least(parse_size(text), std::uint64_t{1},
-                  "a retention of 0 bytes would keep nothing; use unlimited for no limit");
+Result<std::uint64_t> parse_bytes_limit(std::string_view text) {
+  TRY_ASSIGN(bytes, parse_retention_bytes(text));
+  return static_cast<std::uint64_t>(bytes);
 }
 
 Result<std::uint64_t> parse_memory(std::string_view text) {
@@ -333,6 +332,11 @@ Result<milliseconds> parse_backup_period(std::string_view text) {
   TRY_ASSIGN(period, parse_period(text));
   if (period >= std::chrono::seconds(1) && period <= std::chrono::days(36500)) return period;
   return invalid(fmt::format("'{}' is not between 1s and 36500d", text));
+}
+
+Result<milliseconds> parse_backup_retention(std::string_view text) {
+  TRY(parse_retention(text));
+  return parse_backup_period(text);
 }
 
 Result<std::uint64_t> parse_backup_rate(std::string_view text) {
@@ -424,7 +428,8 @@ std::vector<Setting> section_settings() {
       {"audit.mode", text(&Options::audit_mode, check_audit_mode),
        "record who changes what: on, off, or auto: once the cluster has users"},
       {"audit.retention",
-       value_or("forever", &Options::audit_retention, parse_audit_retention, exact_period),
+       value_or("forever", &Options::audit_retention, parse_audit_retention,
+                exact_retention_period),
        "age at which audit events are deleted (at least 90d, or forever)"},
       {"tls.cert_file", text(&Options::tls_cert_file),
        "certificate for HTTPS, Kafka and syslog clients (PEM; default: signed by the cluster)"},
@@ -445,15 +450,15 @@ std::vector<Setting> section_settings() {
       {"streams.shards", count(&Options::stream_shards, 1, 1024),
        "default number of shards of a new stream (1-1024)"},
       {"streams.retention",
-       value_or("forever", &Options::stream_retention, parse_default_retention, exact_period),
+       value_or("forever", &Options::stream_retention, parse_age_limit, exact_retention_period),
        "default age at which records are deleted (such as 7d or 12h, or forever)"},
       {"streams.retention_bytes",
-       value_or("unlimited", &Options::stream_retention_bytes, parse_default_retention_bytes,
-                exact_size),
+       value_or("unlimited", &Options::stream_retention_bytes, parse_bytes_limit, exact_size),
        "default size of a stream, across all shards, above which its oldest records are deleted "
        "(such as 100GiB, or unlimited)"},
       {"streams.local_retention",
-       value_or("off", &Options::stream_local_retention, parse_period, exact_period),
+       value_or("off", &Options::stream_local_retention, parse_retention_period,
+                exact_retention_period),
        "default age at which records move from the disks to backup.url (such as 7d, or off)"},
       {"streams.evict", value(&Options::stream_evict, parse_eviction_policy, eviction_policy_text),
        "when limits.disk may delete records of streams that log inputs create (after:DURATION, or "
@@ -489,7 +494,8 @@ std::vector<Setting> operations_settings() {
       {"backup.interval", value(&Options::backup_interval, parse_backup_period, exact_period),
        "interval between backups"},
       {"backup.retention",
-       value_or("forever", &Options::backup_retention, parse_backup_period, exact_period),
+       value_or("forever", &Options::backup_retention, parse_backup_retention,
+                exact_retention_period),
        "age at which backups are deleted; the latest is always kept (or forever)"},
       {"backup.rate", value_or("unlimited", &Options::backup_rate, parse_backup_rate, print_rate),
        "maximum rate at which a backup reads records (at least 64KiB/s, or unlimited; with a tier, "

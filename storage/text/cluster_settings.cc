@@ -10,6 +10,7 @@
 #include <optional>
 #include <ranges>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
@@ -31,9 +32,12 @@ Result<void> check_disk_min(std::string_view text) {
   return {};
 }
 
+constexpr std::chrono::days kUndoWindowMax{365};
+constexpr std::string_view kUndoWindowDefault = "24h";
+
 Result<void> check_undo_window(std::string_view text) {
-  TRY_ASSIGN(window, parse_period(text));
-  if (window <= std::chrono::days(365)) return {};
+  TRY_ASSIGN(window, parse_retention_period(text));
+  if (window <= kUndoWindowMax) return {};
   return fail(Errc::kInvalidArgument, "the window is at most 365d");
 }
 
@@ -47,15 +51,10 @@ constexpr std::array kClusterSettings = {
                    .meaning = "confirms that a low limits.disk may evict records",
                    .check = check_disk_min},
     ClusterSetting{.name = kUndoWindowSetting,
-                   .default_value = "24h",
+                   .default_value = kUndoWindowDefault,
                    .meaning = "how long a deletion can be undone",
                    .check = check_undo_window},
 };
-
-std::string_view valid_value(std::string_view name, std::string_view value) {
-  const ClusterSetting& setting = *find_cluster_setting(name).value();
-  return setting.check(value) ? value : setting.default_value;
-}
 
 }  // namespace
 
@@ -84,7 +83,14 @@ std::optional<std::uint64_t> disk_min_of(std::string_view value) {
 }
 
 std::chrono::milliseconds undo_window_of(std::string_view value) {
-  return parse_period(valid_value(kUndoWindowSetting, value)).value();
+  // Version 1.1 also stored values such as "30m".
+  const auto window = parse_period(value);
+  return window && *window <= kUndoWindowMax ? *window : parse_period(kUndoWindowDefault).value();
+}
+
+std::string setting_text(std::string_view name, std::string_view value) {
+  if (name != kUndoWindowSetting || check_minutes_or_months(value)) return std::string(value);
+  return exact_retention_period(undo_window_of(value));
 }
 
 }  // namespace lignum

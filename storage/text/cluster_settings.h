@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "raft/base/error.h"
@@ -42,5 +43,8 @@ inline constexpr std::string_view kDiskMinSetting = "limits.disk_min";
 inline constexpr std::string_view kUndoWindowSetting = "streams.undo_window";
 // How long a deletion waits, during which it can be undone. 0: not at all.
 [[nodiscard]] std::chrono::milliseconds undo_window_of(std::string_view value);
+
+// Returns a stored value in a spelling that the setting accepts: "30min" for a window of "30m".
+[[nodiscard]] std::string setting_text(std::string_view name, std::string_view value);
 
 }  // namespace lignum

@@ -21,24 +21,24 @@ Result<std::uint32_t> parse_shard_count(std::string_view text) {
 
 Result<std::int64_t> parse_retention(std::string_view text) {
   if (text == "forever") return -1;
-  TRY_ASSIGN(retention, parse_duration(text));
-  if (retention.count() > 0) return std::chrono::ceil<std::chrono::milliseconds>(retention).count();
+  TRY_ASSIGN(retention, parse_retention_period(text));
+  if (retention.count() > 0) return retention.count();
   return fail(
       Errc::kInvalidArgument,
-      fmt::format("'{}' would keep nothing; write how long to keep records, like 7d, or 'forever'",
-                  text));
+      fmt::format("'{}' would keep nothing; write a duration such as 7d, or 'forever'", text));
 }
 
 Result<std::int64_t> parse_local_retention(std::string_view text) {
   if (text == "forever") return -1;
   if (text == "off") return kTierOff;
-  TRY_ASSIGN(age, parse_duration(text));
-  return std::chrono::ceil<std::chrono::milliseconds>(age).count();
+  TRY_ASSIGN(age, parse_retention_period(text));
+  return age.count();
 }
 
 std::string age_limit_text(std::int64_t retention_ms) {
   if (retention_ms == kTierOff) return "off";
-  return retention_ms < 0 ? "forever" : exact_period(std::chrono::milliseconds(retention_ms));
+  return retention_ms < 0 ? "forever"
+                          : exact_retention_period(std::chrono::milliseconds(retention_ms));
 }
 
 Result<std::int64_t> parse_retention_bytes(std::string_view text) {
@@ -56,7 +56,7 @@ std::string size_limit_text(std::int64_t bytes) {
 Result<std::chrono::milliseconds> parse_eviction_policy(std::string_view text) {
   constexpr std::string_view kAfter = "after:";
   if (text == "never") return kNeverEvict;
-  if (text.starts_with(kAfter)) return parse_period(text.substr(kAfter.size()));
+  if (text.starts_with(kAfter)) return parse_retention_period(text.substr(kAfter.size()));
   return fail(Errc::kInvalidArgument,
               fmt::format("'{}' is not an eviction policy; write a minimum age, such as after:6h, "
                           "or never",
@@ -65,7 +65,7 @@ Result<std::chrono::milliseconds> parse_eviction_policy(std::string_view text) {
 
 std::string eviction_policy_text(std::chrono::milliseconds policy) {
   if (policy.count() < 0) return "never";
-  return policy.count() == 0 ? "after:0s" : "after:" + exact_period(policy);
+  return policy.count() == 0 ? "after:0s" : "after:" + exact_retention_period(policy);
 }
 
 Result<std::int64_t> parse_divert(std::string_view text) {

@@ -113,6 +113,27 @@ std::string_view without_space(std::string_view text) {
 
 enum class Spaces : std::uint8_t { kRefused, kAllowed };
 
+// Returns the first word of `text`, which ends at a digit or a space, if it is a unit of time.
+const std::pair<std::string_view, double>* leading_time_unit(std::string_view text) {
+  const std::string_view word = text.substr(0, text.find_first_of("0123456789 "));
+  const auto* const unit =
+      std::ranges::find(kTimeUnits, word, [](const auto& known) { return known.first; });
+  return unit == kTimeUnits.end() ? nullptr : unit;
+}
+
+// True if a valid period has the unit "m", and no other unit below a day shows what that means.
+bool has_ambiguous_m(std::string_view text) {
+  bool has_m = false;
+  while (const auto number = leading_number(without_space(text))) {
+    text = without_space(number->rest);
+    const auto& [word, micros] = *leading_time_unit(text);
+    if (word != "m" && micros < kMicrosPerDay) return false;
+    has_m = has_m || word == "m";
+    text.remove_prefix(word.size());
+  }
+  return has_m;
+}
+
 // The length of "2h30m" or, with spaces, "2 hours 30 minutes", in units of `unit_us` microseconds.
 std::optional<Exact> sum_of_units(std::string_view text, Spaces spaces, Exact unit_us = 1) {
   if (text.empty()) return std::nullopt;
@@ -121,12 +142,10 @@ std::optional<Exact> sum_of_units(std::string_view text, Spaces spaces, Exact un
     const auto number = leading_number(text);
     if (!number) return std::nullopt;
     text = spaces == Spaces::kAllowed ? without_space(number->rest) : number->rest;
-    const std::string_view word = text.substr(0, text.find_first_of("0123456789 "));
-    const auto* const unit =
-        std::ranges::find(kTimeUnits, word, [](const auto& known) { return known.first; });
-    if (unit == kTimeUnits.end()) return std::nullopt;
+    const auto* const unit = leading_time_unit(text);
+    if (unit == nullptr) return std::nullopt;
     total += number->value * (unit->second / unit_us);
-    text.remove_prefix(word.size());
+    text.remove_prefix(unit->first.size());
     if (spaces == Spaces::kAllowed) text = without_space(text);
   }
   return total;
@@ -292,6 +311,25 @@ Result<std::chrono::milliseconds> parse_period(std::string_view text) {
   return std::chrono::milliseconds(*total > 0 ? std::max(1LL, std::llround(*total)) : 0);
 }
 
+Result<std::chrono::milliseconds> parse_retention_period(std::string_view text) {
+  if (!sum_of_units(text, Spaces::kAllowed)) {
+    return fail(
+        Errc::kInvalidArgument,
+        fmt::format("'{}' is not a duration; write it like 30min, 12h, 7d or 6months", text));
+  }
+  TRY(check_minutes_or_months(text));
+  return parse_period(text);
+}
+
+Result<void> check_minutes_or_months(std::string_view text) {
+  std::string_view period = text.substr(text.starts_with('-') ? 1 : 0);
+  if (period.ends_with(" ago")) period.remove_suffix(4);
+  if (!sum_of_units(period, Spaces::kAllowed) || !has_ambiguous_m(period)) return {};
+  return fail(
+      Errc::kInvalidArgument,
+      fmt::format("'{}' could be minutes or months; write 'min' or 'months' for the 'm'", text));
+}
+
 Result<std::chrono::milliseconds> parse_wait(std::string_view text) {
   // Callers add a timeout to a clock, some in nanoseconds, which must not overflow.
   constexpr std::chrono::days kWaitMax{36500};
@@ -386,6 +424,11 @@ std::string exact_size(std::uint64_t bytes) { return in_largest_unit(bytes, kSiz
 
 std::string exact_period(std::chrono::milliseconds period) {
   return in_largest_unit(static_cast<std::uint64_t>(period.count()), kPeriodUnits);
+}
+
+std::string exact_retention_period(std::chrono::milliseconds period) {
+  const std::string text = exact_period(period);
+  return text.ends_with('m') ? text + "in" : text;
 }
 
 std::string human_bytes(std::uint64_t bytes) {

@@ -32,9 +32,13 @@ namespace lignum {
 // Like in Go: "300ms", "1.5s", "5m", "2h30m", "7d", "2w". A number without a unit is refused.
 [[nodiscard]] Result<Duration> parse_duration(std::string_view text);
 
-// Like parse_duration(), for retention periods: whole milliseconds, up to 2^63 - 1. Spaces are
-// allowed.
+// Like parse_duration(), for settings: whole milliseconds, up to 2^63 - 1. Spaces are allowed.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_period(std::string_view text);
+// Like parse_period(), for every setting that says how long something is kept. It refuses "12m",
+// which is meant as months as often as minutes, but accepts "2h30m".
+[[nodiscard]] Result<std::chrono::milliseconds> parse_retention_period(std::string_view text);
+// Applies only that rule, also to the times "-12m" and "12m ago". Any other text passes.
+[[nodiscard]] Result<void> check_minutes_or_months(std::string_view text);
 
 // Parses a duration that is used as a timeout. kInvalidArgument for 0 and above 36500d.
 [[nodiscard]] Result<std::chrono::milliseconds> parse_wait(std::string_view text);
@@ -70,6 +74,8 @@ enum class Zone : std::uint8_t { kLocal, kUtc };
 // In the largest unit that loses nothing, so that the text can be parsed again: "1536MiB", "36h".
 [[nodiscard]] std::string exact_size(std::uint64_t bytes);
 [[nodiscard]] std::string exact_period(std::chrono::milliseconds period);
+// The same for parse_retention_period(): "90min".
+[[nodiscard]] std::string exact_retention_period(std::chrono::milliseconds period);
 
 // "1.5 GiB".
 [[nodiscard]] std::string human_bytes(std::uint64_t bytes);

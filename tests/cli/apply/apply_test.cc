@@ -85,7 +85,7 @@ TEST(DataLoss, EveryStricterStreamSettingIsMarked) {
   };
   // The caller judges a lower retention.
   const auto week = yaml_members("retention: 7d");
-  EXPECT_EQ(stream_data_loss(week, yaml_members("retention: 12m")), "");
+  EXPECT_EQ(stream_data_loss(week, yaml_members("retention: 12min")), "");
   EXPECT_EQ(stream_data_loss(
                 week, week,
                 PendingChange{

@@ -16,6 +16,7 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/text/cluster_settings.h"
 #include "storage/text/units.h"
 #include "storage/text/utf8.h"
 
@@ -263,6 +264,21 @@ TEST(Utf8Boundary, DoesNotSplitAFourByteCharacter) {
   for (const unsigned bytes_max : {1U, 2U, 3U, 4U}) {
     EXPECT_EQ(utf8_boundary("a\xF0\x9F\x98\x80z", bytes_max), 1U);
   }
+}
+
+TEST(Retention, RefusesMUnlessAnotherUnitExplainsIt) {
+  for (const std::string_view text : {"12m", "1.5m", "12 m", "1year6m", "1m15d"})
+    EXPECT_FALSE(parse_retention_period(text)) << text;
+  for (const std::string_view text : {"90min", "1h30m", "90m0s", "1 hour 30 m"})
+    EXPECT_EQ(parse_retention_period(text), minutes(90)) << text;
+  EXPECT_EQ(exact_retention_period(minutes(90)), "90min");
+  EXPECT_EQ(exact_retention_period(std::chrono::milliseconds(90)), "90ms");
+}
+
+TEST(Retention, StoredUndoWindowInMKeepsItsMeaning) {
+  EXPECT_EQ(undo_window_of("30m"), minutes(30));
+  EXPECT_EQ(setting_text(kUndoWindowSetting, "30m"), "30min");
+  EXPECT_EQ(setting_text(kUndoWindowSetting, "48h"), "48h");
 }
 
 }  // namespace

@@ -31,7 +31,7 @@ def random_configuration(rng, name):
 
     def limits():
         return some(retention=["24h", "1.5h", "2w", "forever"],
-                    retention_bytes=["1024MiB", "5GB", "unlimited"], evict=["after:120m", "never"])
+                    retention_bytes=["1024MiB", "5GB", "unlimited"], evict=["after:120min", "never"])
 
     def access():
         rules = [{"permission": "read", "names": f"{name}*"},

@@ -74,9 +74,9 @@ class TestTime:
         return class_cluster.start_node("--groups", "2", "--streams-retention", "3s")
 
     def test_each_unit_means_the_same_in_every_interface(self, node, kafka):
-        for text, ms in [("1500ms", 1500), ("1.5s", 1500), ("90m", 5_400_000), ("2h30m", 9_000_000),
-                         ("36h", 129_600_000), ("30d", 2_592_000_000), ("2w", 1_209_600_000),
-                         ("500us", 1)]:
+        for text, ms in [("1500ms", 1500), ("1.5s", 1500), ("90min", 5_400_000),
+                         ("2h30m", 9_000_000), ("36h", 129_600_000), ("30d", 2_592_000_000),
+                         ("2w", 1_209_600_000), ("2months", 5_184_000_000), ("500us", 1)]:
             for stream in create_everywhere(node, kafka, text, "retention", text, ms):
                 described = node.get(f"/v1/streams/{stream}")
                 assert described["retention_ms"] == ms, stream

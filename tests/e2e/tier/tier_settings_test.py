@@ -61,7 +61,7 @@ class TestSettings:
         node.logctl("streams", "create", "k8s-old")
         node.logctl("streams", "create", "k8s-table", "--compact")
         file = node.cluster.directory / "policy.yaml"
-        file.write_text("policies: [{name: k8s-*, local_retention: 120m}]")
+        file.write_text("policies: [{name: k8s-*, local_retention: 120min}]")
         node.logctl("apply", "-f", file)
         node.logctl("streams", "create", "k8s-new")
         assert [local(node, "k8s-old"), local(node, "k8s-new")] == ["off", 2 * HOUR]

@@ -61,6 +61,9 @@ export const exactDuration = ms =>
     ['ms', 1],
   ]);
 
+// The server refuses 30m as a retention, because it could mean months.
+export const exactRetention = ms => exactDuration(ms).replace(/m$/, 'min');
+
 const kUnits = {ms: 1, s: second, m: minute, h: hour, d: day, w: 7 * day, y: 365 * day};
 
 // Converts a duration of a rule or of LogQL, such as 1h30m.

@@ -2,7 +2,15 @@
 
 import {call, errorMessageOf, getJson, pathTo, poll, queryOf} from '../lib/api.js';
 import {make, makeSwitch, showToast} from '../lib/dom.js';
-import {bytes, exactBytes, exactDuration, formatCount, plural, second, sum} from '../lib/format.js';
+import {
+  bytes,
+  exactBytes,
+  exactRetention,
+  formatCount,
+  plural,
+  second,
+  sum,
+} from '../lib/format.js';
 import {rateText, sparkline, updateRates} from '../lib/rates.js';
 import {may, refusal} from '../lib/session.js';
 import {localSetting} from '../lib/storage.js';
@@ -28,11 +36,11 @@ const settingsOf = ({
   local_retention_ms: local,
   divert = 'never',
 }) => ({
-  retention: age === undefined ? 'forever' : exactDuration(age),
+  retention: age === undefined ? 'forever' : exactRetention(age),
   retention_bytes: size === undefined ? 'unlimited' : exactBytes(size),
-  evict: evict === undefined ? 'never' : `after:${evict ? exactDuration(evict) : '0s'}`,
+  evict: evict === undefined ? 'never' : `after:${evict ? exactRetention(evict) : '0s'}`,
   local_retention:
-    local === undefined ? '' : local === null ? 'forever' : local ? exactDuration(local) : '0s',
+    local === undefined ? '' : local === null ? 'forever' : local ? exactRetention(local) : '0s',
   divert,
 });
 
@@ -167,7 +175,7 @@ function askForOffset({name, shards}) {
 
 function retentionText(stream) {
   const limits = [
-    stream.retention_ms !== undefined && exactDuration(stream.retention_ms),
+    stream.retention_ms !== undefined && exactRetention(stream.retention_ms),
     stream.retention_bytes !== undefined && bytes(stream.retention_bytes),
   ];
   return limits.filter(Boolean).join(' or ') || 'forever';
