@@ -458,6 +458,22 @@ void print_check(Terminal& terminal, ListFormat format, const net::BackupVerific
       found.backups, human_bytes(found.bytes)));
 }
 
+void expire_and_report(Terminal& terminal, net::BackupRepository& repository,
+                       const net::BackupResult& newest, Duration keep) {
+  const auto expired = net::expire_backups(repository, newest.name, keep, newest.listed_before);
+  const std::string error = expired ? expired->error : expired.error().message();
+  if (!error.empty()) terminal.error("could not delete old backups: " + error);
+  if (!expired) return;
+  if (expired->longer) {
+    terminal.status(fmt::format(
+        "warning: keeping backups longer than --retention, because {}; lower that setting, or "
+        "delete the file {}/retention/{} if that node is gone or no longer backs up there",
+        expired->longer->text(), repository.cluster(), expired->longer->node.value()));
+  }
+  if (!expired->held.empty()) terminal.status("warning: " + expired->held);
+  if (!net::describe(*expired).empty()) terminal.status(net::describe(*expired));
+}
+
 // Returns kUnhealthy if the backup is missing records. Opens its own connection with
 // `global.access`.
 Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& global,
@@ -505,13 +521,8 @@ Result<ExitCode> run_backup_create(Terminal& terminal, const GlobalOptions& glob
   terminal.flush();
   net::BackupRepository repository(*store, net::cluster_name(outcome->backup.cluster_id()),
                                    {.encryption = keys});
-  const auto expired =
-      net::expire_backups(repository, outcome->name, *options.retention, outcome->listed_before);
   // The exit status is about the new backup.
-  const std::string error = expired ? expired->error : expired.error().message();
-  if (!error.empty()) terminal.error("could not delete old backups: " + error);
-  if (expired && !expired->held.empty()) terminal.status("warning: " + expired->held);
-  if (expired && !net::describe(*expired).empty()) terminal.status(net::describe(*expired));
+  expire_and_report(terminal, repository, *outcome, *options.retention);
   return ExitCode::kOk;
 }
 
@@ -700,7 +711,7 @@ void BackupCommand::declare(CLI::App& app) {
   CLI::App* create = add_command("add", "Create an incremental backup");
   create->add_option("--rate", rate_, "Maximum read rate, or 'unlimited' [20MiB/s]");
   create->add_option("--retention", retention_,
-                     "Afterwards, delete backups older than this, such as 30d");
+                     "Afterwards, delete backups older than this and the nodes' retention");
   create->add_flag("--accept-loss", accept_loss_,
                    "List the offloaded records that are lost, and give them up");
   create->add_flag("--claim", claim_, "Take the tier over after a clone, a rollback or a recovery");

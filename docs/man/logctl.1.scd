@@ -845,7 +845,7 @@ string or token, and each public key given with *--cluster-key* _KEY_ or *LOGCTL
 	Create an incremental backup that covers every record acknowledged before it started. Requires the
 	_admin_ permission. The exit status is 10 if records are missing; the first line gives the reason.
 	Backups never contain the cluster token. *--rate* limits the read rate (20MiB/s, or unlimited).
-	*--retention* then deletes backups older than this.
+	*--retention* then deletes backups older than this, unless the nodes keep them longer there.
 	With tiered streams, a backup to the nodes' *backup.url* lets them offload records, and one to
 	any other location is an independent copy of all records. *--accept-loss* lists the records whose
 	only copy is lost. After a confirmation, which *-y* or *--yes* skips, they become a permanent gap.

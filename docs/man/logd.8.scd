@@ -218,9 +218,8 @@ rejected.
 	Interval between backups. Default: 24h.
 
 *--backup-retention* _DURATION_ (*LOGD_BACKUP_RETENTION*, _backup.retention_)
-	Retention period of backups, or forever. The newest complete backup is always kept. With tiered
-	streams, the period is at least twice the backup interval. From feature level 2 on, the longest
-	value that is set on any node applies. Default: 30d.
+	Retention period of backups, or forever. The newest complete backup is always kept. From feature
+	level 2 on, the longest value of any node applies. Default: 30d.
 
 *--backup-rate* _RATE_ (*LOGD_BACKUP_RATE*, _backup.rate_)
 	Maximum read throughput of a backup, or unlimited. Default: 20MiB/s, and unlimited once a stream is tiered.

@@ -23,6 +23,7 @@
 #include "raft/base/time.h"
 #include "raft/base/types.h"
 #include "storage/object/object_store.h"
+#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::net {
@@ -162,6 +163,27 @@ Result<void> leave_parent(BackupRepository& repository) {
   return repository.remove(Part::kTier, kTierParentFile);
 }
 
+// Returns the longest recorded retention, if it is longer than `keep`.
+Result<std::optional<RecordedRetention>> longer_retention(
+    BackupRepository& repository, Duration keep, const CopyableFunction<bool(NodeId)>& is_ignored) {
+  std::optional<RecordedRetention> longest;
+  TRY_ASSIGN(files, repository.objects(Part::kRetention));
+  for (const auto& [name, file] : files) {
+    const NodeId node(parse_integer<std::uint32_t>(name).value_or(0));
+    if (is_ignored && is_ignored(node)) continue;
+    TRY_ASSIGN(text, repository.file(Part::kRetention, name));
+    const auto micros = parse_integer<std::int64_t>(text.value_or("0"));
+    if (!micros) {
+      return fail(Errc::kCorrupt,
+                  fmt::format("{}/retention/{} does not hold a number; delete that file",
+                              repository.cluster(), name));
+    }
+    if (Duration(*micros) > (longest ? longest->keep : keep))
+      longest = RecordedRetention{.node = node, .keep = Duration(*micros)};
+  }
+  return longest;
+}
+
 class Expiry {
  public:
   Expiry(BackupRepository& repository, std::string newest, const schema::BackupRecord& backup)
@@ -298,14 +320,43 @@ Result<BackupAges> read_ages(BackupRepository& repository) {
   return ages;
 }
 
+std::string RecordedRetention::text() const {
+  return fmt::format("backup.retention was last set to {} on node {}",
+                     keep == kKeepForever ? "forever"
+                                          : exact_retention_period(
+                                                std::chrono::ceil<std::chrono::milliseconds>(keep)),
+                     node.value());
+}
+
+Result<void> record_retention(BackupRepository& repository, const RecordedRetention& retention,
+                              bool is_default) {
+  // The file needs no seal, because it only prevents deletions.
+  const std::string name = std::to_string(retention.node.value());
+  const std::string text = std::to_string(retention.keep.count());
+  const auto recorded = repository.file(Part::kRetention, name);
+  if (recorded == text) return {};
+  if (is_default && !recorded) return std::unexpected(recorded.error());
+  if (is_default && parse_integer<std::int64_t>(recorded->value_or("")) > retention.keep.count())
+    return {};
+  return repository.put_file(Part::kRetention, name, text);
+}
+
 Result<Expired> expire_backups(BackupRepository& repository, const std::string& newest,
-                               Duration keep, const storage::StoredObjects& listed_before) {
+                               Duration keep, const storage::StoredObjects& listed_before,
+                               const CopyableFunction<bool(NodeId)>& is_ignored) {
   TRY_ASSIGN(backup, repository.backup(newest));
   if (!is_complete(backup)) return Expired();
-  Expiry expiry(repository, newest, backup);
-  if (backup.published()) return expiry.run(keep, listed_before);
-  TRY_ASSIGN(data, repository.objects(Part::kData));
-  return expiry.run(keep, data);
+  TRY_ASSIGN(longer, longer_retention(repository, keep, is_ignored));
+  storage::StoredObjects listed;
+  if (!backup.published()) {
+    TRY_ASSIGN(data, repository.objects(Part::kData));
+    listed = std::move(data);
+  }
+  TRY_ASSIGN(expired,
+             Expiry(repository, newest, backup)
+                 .run(longer ? longer->keep : keep, backup.published() ? listed_before : listed));
+  expired.longer = longer;
+  return expired;
 }
 
 Result<void> check_removable(BackupRepository& repository, bool including_tier) {

@@ -18,6 +18,7 @@
 #include "raft/base/error.h"
 #include "raft/base/function.h"
 #include "raft/base/time.h"
+#include "raft/base/types.h"
 #include "storage/object/object_store.h"
 
 namespace lignum::net {
@@ -43,6 +44,20 @@ struct BackupAges {
 // orphans.
 inline constexpr std::chrono::days kKeepForever{36500};
 
+// A node's backup.retention, as it is recorded beside the backups. The nodes communicate through
+// the store, because another one is typically down when this one takes over the expiry.
+struct RecordedRetention {
+  NodeId node;
+  Duration keep{};
+
+  // Returns "backup.retention was last set to 365d on node 3".
+  [[nodiscard]] std::string text() const;
+};
+// Keeps expire_backups() from deleting what this node was told to keep. A value that `is_default`
+// does not replace a longer one, because the setting may have been lost.
+[[nodiscard]] Result<void> record_retention(BackupRepository& repository,
+                                            const RecordedRetention& retention, bool is_default);
+
 // Counts what expire_backups() or remove_backups() has deleted.
 struct Expired {
   std::uint64_t backups = 0;
@@ -52,11 +67,14 @@ struct Expired {
   std::string error;
   // A warning if a hold may have kept objects that would have expired.
   std::string held;
+  // The longest recorded retention, if that has applied instead of the caller's.
+  std::optional<RecordedRetention> longer;
 };
 
 // Called after the complete backup `newest` has been written. Deletes the backups that started more
 // than `keep` before it, then the objects older than kUnfinishedExpiry (3 days) that no finished or
-// unfinished backup references, and no restored cluster holds.
+// unfinished backup references, and no restored cluster holds. If a node has recorded a longer
+// retention, that applies instead, unless `is_ignored` returns true for the node.
 //
 // Deletes no object unless all retained backups could be read. Deletions that the store refuses are
 // retried on the next call. May run concurrently with backups.
@@ -64,9 +82,10 @@ struct Expired {
 // In a directory that holds a tier, this fails unless `newest` was published. It then deletes only
 // objects in `listed_before`: the listing of data/ from before that backup read the groups' states.
 // No later publication can name such an object, unless this one does.
-[[nodiscard]] Result<Expired> expire_backups(BackupRepository& repository,
-                                             const std::string& newest, Duration keep,
-                                             const storage::StoredObjects& listed_before = {});
+[[nodiscard]] Result<Expired> expire_backups(
+    BackupRepository& repository, const std::string& newest, Duration keep,
+    const storage::StoredObjects& listed_before = {},
+    const CopyableFunction<bool(NodeId)>& is_ignored = nullptr);
 
 // Fails if remove_backups() would refuse: with kInvalidArgument if the directory holds a tier,
 // unless `including_tier` is set, or if a restored cluster still needs its objects.

@@ -43,7 +43,6 @@
 #include "storage/io/thread_name.h"
 #include "storage/object/object_store.h"
 #include "storage/object/store_url.h"
-#include "storage/text/encoding.h"
 #include "storage/text/units.h"
 
 namespace lignum::server {
@@ -93,7 +92,6 @@ class BackupSchedule::Worker {
 
  private:
   using Clock = std::chrono::steady_clock;
-  using Part = net::BackupRepository::Part;
   static constexpr Duration kCheckIntervalMin = 500 * kMillisecond;
   static constexpr Duration kCheckIntervalMax = 5 * kMinute;
   static constexpr Duration kCheckIntervalWhileDue = 30 * kSecond;
@@ -119,12 +117,6 @@ class BackupSchedule::Worker {
   // Calls back_up(), at low priority unless a stream is tiered.
   Result<void> back_up_with_priority(storage::ObjectStore& store, const Node& node,
                                      const net::BackupKeys& keys) EXCLUDES(mutex_);
-  // Whichever node leads deletes the old backups. These two keep it from deleting what another was
-  // told to keep. They communicate through the store, because that other node is typically down
-  // when this one takes over.
-  Result<void> record_retention(net::BackupRepository repository, NodeId self) const;
-  Result<Duration> longest_retention(net::BackupRepository& repository, const Node& node)
-      EXCLUDES(mutex_);
   Duration own_retention() const { return options_.backup_retention.value_or(net::kKeepForever); }
   void expire(net::BackupRepository repository, const Node& node, const net::BackupResult& newest)
       EXCLUDES(mutex_);
@@ -226,7 +218,9 @@ Result<Duration> BackupSchedule::Worker::turn(const Node& node) {
     if (!is_needed) age_from_ = Clock::now();
   }
   if (is_needed && node.feature_level >= kRetentionMarkerLevel) {
-    const auto marked = record_retention({*store, cluster_}, node.id);
+    net::BackupRepository repository(*store, cluster_);
+    const auto marked = net::record_retention(
+        repository, {.node = node.id, .keep = own_retention()}, retention_is_default_);
     if (!marked && !interrupted_) report(Severity::kWarn, marked.error().message());
   }
   if (!node.leads || !is_needed) return due;
@@ -398,70 +392,40 @@ Result<void> BackupSchedule::Worker::back_up(storage::ObjectStore& store, const 
   return {};
 }
 
-Result<void> BackupSchedule::Worker::record_retention(net::BackupRepository repository,
-                                                      NodeId self) const {
-  // A setting that is missing may have been lost, so it does not replace one that was chosen.
-  if (retention_is_default_) return {};
-  // The file needs no seal, because it only prevents deletions.
-  const std::string name = std::to_string(self.value());
-  const std::string text = std::to_string(own_retention().count());
-  if (repository.file(Part::kRetention, name) == text) return {};
-  return repository.put_file(Part::kRetention, name, text);
-}
-
-Result<Duration> BackupSchedule::Worker::longest_retention(net::BackupRepository& repository,
-                                                           const Node& node) {
-  Duration longest = own_retention();
-  TRY_ASSIGN(files, repository.objects(Part::kRetention));
-  for (const auto& [name, file] : files) {
-    const NodeId id(parse_integer<std::uint32_t>(name).value_or(0));
-    // A removed node cannot change its value, so that only overrides the default.
-    if (!retention_is_default_ && node.table && node.table->is_former_member(id)) continue;
-    TRY_ASSIGN(text, repository.file(Part::kRetention, name));
-    const auto micros = parse_integer<std::int64_t>(text.value_or("0"));
-    if (!micros)
-      return fail(
-          Errc::kCorrupt,
-          fmt::format("{}/retention/{} does not hold a number; delete that file", cluster_, name));
-    if (Duration(*micros) <= longest) continue;
-    longest = Duration(*micros);
-    report(Severity::kWarn,
-           fmt::format("keeping backups longer than this node would, because backup.retention was "
-                       "last set to {} on node {}; set the same value on every node",
-                       longest == net::kKeepForever
-                           ? "forever"
-                           : human_duration(std::chrono::ceil<std::chrono::milliseconds>(longest)),
-                       id.value()));
-  }
-  return longest;
-}
-
 void BackupSchedule::Worker::expire(net::BackupRepository repository, const Node& node,
                                     const net::BackupResult& newest) {
   // Expiry reads the object lists of all backups, so it does not run after each of frequent
   // backups.
   constexpr int kExpiriesPerKeep = 32;
   if (Clock::now() < next_expiry_) return;
-  const auto longest = longest_retention(repository, node);
-  const Duration keep = longest.value_or(own_retention());
-  const auto expired =
-      longest ? net::expire_backups(repository, newest.name, keep, newest.listed_before)
-              : std::unexpected(longest.error());
+  // A removed node cannot change its value, so that only overrides the default.
+  const auto is_ignored = [&](NodeId other) {
+    return !retention_is_default_ && node.table && node.table->is_former_member(other);
+  };
+  const auto expired = net::expire_backups(repository, newest.name, own_retention(),
+                                           newest.listed_before, is_ignored);
   if (!expired && expired.error().code() == Errc::kCancelled) return;
   next_expiry_ = Clock::now() + std::min(own_retention(), 30 * kDay) / kExpiriesPerKeep;
   const std::string error = expired ? expired->error : expired.error().message();
   if (!error.empty()) report(Severity::kWarn, "cannot delete old backups: " + error);
-  if (expired) {
+  if (!expired) return;
+  {
     const MutexLock lock(mutex_);
     held_ = expired->held;
   }
-  const std::string deleted = expired ? net::describe(*expired) : "";
+  if (expired->longer) {
+    report(Severity::kWarn, fmt::format("keeping backups longer than this node would, because {}; "
+                                        "set the same value on every node",
+                                        expired->longer->text()));
+  }
+  const Duration keep = expired->longer ? expired->longer->keep : own_retention();
+  const std::string deleted = net::describe(*expired);
   if (deleted.empty()) return;
   // Only the orphans of interrupted backups were deleted.
   if (expired->backups == 0) return report(Severity::kInfo, deleted);
-  const std::string text =
-      fmt::format("{}: backup.retention ({}) exceeded, and backup {} is complete", deleted,
-                  human_duration(std::chrono::ceil<std::chrono::milliseconds>(keep)), newest.name);
+  const std::string text = fmt::format(
+      "{}: backup.retention ({}) exceeded, and backup {} is complete", deleted,
+      exact_retention_period(std::chrono::ceil<std::chrono::milliseconds>(keep)), newest.name);
   report(Severity::kInfo, text);
   const MutexLock lock(mutex_);
   expiries_.push_back(text);

@@ -92,10 +92,11 @@ class Golden(MixedCluster):
         self.level = LEVELS[archive]
         self.expected = json.loads((self.directory / "expected.json").read_bytes())
 
-    def start_nodes(self):
+    def start_nodes(self, *flags):
         tier = ["--backup-url", self.directory / "tier"] if self.level >= 2 else []
         # Without compression, the searches also read the recorded search indexes.
-        self.start(3, "--config", self.directory / "logd.toml", "--compress-segments=false", *tier)
+        self.start(3, "--config", self.directory / "logd.toml", "--compress-segments=false", *tier,
+                   *flags)
         if self.level >= 2:
             self.check_outputs(self.expected["unrestored"])
             assert [each["node"] for each in self.logctl_json("nodes", "ls")
@@ -298,11 +299,14 @@ def test_tier_survives_new_backups_and_expiry(golden):
     # Expiry spares new objects.
     for path in tier.glob("*/data/*"):
         os.utime(path, (1, 1))
-    golden.start_nodes()
+    golden.start_nodes("--backup-retention", "1s")
+    own = tier / golden.logctl_json("stat")[0]["cluster"]
+    recorded = set(own.glob("backups/2*"))
     assert "ran on other hosts" in golden.logctl_error("backups", "create", tier)
-    done = golden.run_logctl("backups", "create", tier, "--retention", "1ms", *CLAIM)
-    output_of(done)
-    assert re.search(r"deleted \d+ old backup", done.stderr)
+    wait_until(lambda: {path.read_text() for path in own.glob("retention/?")} == {"1000000"},
+               "the nodes record their retention", PATIENCE)
+    golden.logctl("backups", "create", tier, "--retention", "1s", *CLAIM)
+    assert recorded and not recorded & set(own.glob("backups/2*"))
     golden.logctl("backups", "verify", tier)
     golden.check_contents()
 

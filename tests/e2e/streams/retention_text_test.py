@@ -1,8 +1,10 @@
-"""Every place that takes a retention refuses `m`, and what is printed can be given again."""
+"""A retention means what was typed, and no command shortens that of the backups."""
+
+import re
 
 import pytest
 
-from tests.harness import run
+from tests.harness import run, wait_until
 
 AMBIGUOUS = "could be minutes or months"
 
@@ -46,3 +48,32 @@ def test_minutes_are_printed_as_they_must_be_typed(node):
     exported = node.logctl("export")
     assert all(text in exported for text in ("90min", "after:5min", "12min"))
     node.logctl("apply", "-f", "-", "--check", stdin=exported)
+
+
+@pytest.mark.parametrize("flags, kept", [(["--backup-retention", "365d"], "365d"), ([], "30d")])
+def test_manual_backup_respects_the_retention_of_the_nodes(cluster, backups, flags, kept):
+    node = cluster.start_node("--groups", "1", "--backup-url", backups, *flags)
+    node.logctl("append", "app", "--create", stdin="x\n")
+    node.wait_for_log(" stored in ")
+    older = set(backups.glob("*/backups/2*"))
+    done = node.run_logctl("backups", "add", backups, "--retention", "1ms")
+    assert done.returncode == 0 and f"last set to {kept} on node 1" in done.stderr
+    assert older and older < set(backups.glob("*/backups/2*"))
+    # The advice of the warning.
+    node.stop()
+    node.flags = ["--groups", "1"]
+    node.start()
+    (backups / re.search(r"delete the file (\S+)", done.stderr)[1]).unlink()
+    node.logctl("backups", "add", backups, "--retention", "1ms")
+    assert not older & set(backups.glob("*/backups/2*"))
+
+
+def test_default_replaces_a_shorter_retention_of_backups(cluster, backups):
+    node = cluster.start_node("--groups", "1", "--backup-url", backups, "--backup-retention", "7d")
+    node.logctl("append", "app", "--create", stdin="x\n")
+    node.wait_for_log(" stored in ")
+    node.stop()
+    node.flags = node.flags[:-2]
+    node.start()
+    wait_until(lambda: "last set to 30d" in
+               node.run_logctl("backups", "add", backups, "--retention", "7d").stderr)

@@ -9,6 +9,8 @@ import pytest
 from tests.harness import output_of, run, wait_until
 
 REFUSAL = "belongs to another copy of this cluster"
+# `backups add --retention` cannot go below the retention of the nodes.
+SHORT_RETENTION = ("--backup-retention", "1s")
 
 
 def back_up(node, store, *flags):
@@ -29,7 +31,7 @@ class TestClone:
     @pytest.fixture
     def original(self, cluster, store):
         """A stopped node that has published its tier."""
-        original = cluster.start_node("--groups", "1", "--backup-url", store)
+        original = cluster.start_node("--groups", "1", "--backup-url", store, *SHORT_RETENTION)
         original.logctl("streams", "create", "app", "--shards", "1", "--local-retention", "0s")
         original.wait_for_log(" stored in ")
         back_up(original, store, "--retention", "1d")
@@ -87,11 +89,12 @@ class TestClone:
         assert clone.run_logctl("backups", "create", store, "--claim").returncode != 0
         back_up(clone, store, "--claim", "--yes")
         assert_refused(original, store)
-        assert re.search(r"^deleted \d+ old backups", back_up(clone, store, "--retention", "1ms"))
+        wait_until(lambda: re.search(r"(?m)^deleted \d+ old backup",
+                                     back_up(clone, store, "--retention", "1s")))
 
 
 def check_forgotten_stream(cluster, store, interrupted=False):
-    survivor, *lost = cluster.start(3, "--groups", "1", "--backup-url", store)
+    survivor, *lost = cluster.start(3, "--groups", "1", "--backup-url", store, *SHORT_RETENTION)
     wait_until(lambda: survivor.run_logctl("verify", "--cluster").returncode == 0)
     survivor.stop()
     early = cluster.directory / "early"
@@ -126,7 +129,7 @@ def check_forgotten_stream(cluster, store, interrupted=False):
     assert backups == set(store.glob("*/backups/2*"))
     assert objects <= set(store.glob("*/data/*"))
     survivor.logctl("backups", "create", store, "--claim", "--yes")
-    assert re.search(r"deleted \d+ old backup", survivor.run_logctl(*expire).stderr)
+    wait_until(lambda: re.search(r"deleted \d+ old backup", survivor.run_logctl(*expire).stderr))
 
 
 @pytest.mark.slow
