@@ -39,11 +39,13 @@
 #include "raft/base/error.h"
 #include "raft/base/time.h"
 #include "raft/base/types.h"
+#include "storage/format/level.h"
 #include "storage/query/condition.h"
 #include "storage/query/phrase.h"
 #include "storage/query/query.h"
 #include "storage/query/unicode.h"
 #include "storage/text/units.h"
+#include "storage/text/utf8.h"
 
 namespace lignum::cli {
 
@@ -55,6 +57,7 @@ input is not a terminal, --yes is required. The records are then erased permanen
 longer get them, every node removes them from its disk, and later backups omit them.
 Other records keep their offsets. The filters are those of 'count'; at least one is required.
 A filter that is empty or matches blank text is refused, because an unset variable produces one.
+Unlike in a search, user=7 compares only that field, and --level needs both ends of its range.
 For a secret, use --text: it has no syntax, and also searches keys and field names.
 A long record that was stored in parts is erased with all of them. If a stream cannot be searched
 or erased, the command says why, continues with the others, and then fails.
@@ -128,7 +131,12 @@ class ErasePass {
       search(where, wanted);
     }
     session_.terminal.flush();
-    if (matches_ == 0 && !failure_ && !session_.interrupted.load()) {
+    if (spared_ > 0) {
+      session_.terminal.notice(fmt::format(
+          "-- spared {} in which a term is only text and not a field, as above; to erase such "
+          "records, put the whole term in double quotes: --query '\"NAME=VALUE\"' --",
+          records_text(spared_)));
+    } else if (matches_ == 0 && !failure_ && !session_.interrupted.load()) {
       const auto hint = search_hint(session_.client, {.streams = streams, .shard = where.shard},
                                     wanted.queried_fields());
       if (hint) session_.terminal.status(*hint);
@@ -140,8 +148,6 @@ class ErasePass {
   [[nodiscard]] std::uint64_t matches() const { return matches_; }
   [[nodiscard]] std::uint64_t shown() const { return shown_; }
   [[nodiscard]] std::uint64_t erased() const { return erased_; }
-  // The matches that are not EraseMatch::is_exact.
-  [[nodiscard]] std::uint64_t text_matches() const { return text_matches_; }
   // Set if matching records may remain. The reasons have been printed.
   [[nodiscard]] std::optional<Errc> failure() const { return failure_; }
   // True if one of those reasons may be gone in another run.
@@ -229,12 +235,17 @@ class ErasePass {
 
   void on_match(const EraseMatch& match) {
     const std::span<const EraseTarget> targets = match.targets;
+    if (!match.is_exact) {
+      constexpr std::uint64_t kSparedShownMax = 3;
+      if (spared_ < kSparedShownMax) show_spared(match);
+      spared_ += targets.size();
+      return;
+    }
     if (compacted_.contains(stream_)) {
       unerasable_ += targets.size();
       return;
     }
     matches_ += targets.size();
-    if (!match.is_exact) text_matches_ += targets.size();
     if (mode_ == Mode::kErase) {
       for (const EraseTarget& each : targets) pending_[each.shard].push_back(each.position);
       pending_count_ += targets.size();
@@ -243,6 +254,15 @@ class ErasePass {
       shown_ += targets.size();
       session_.terminal.data(match.show());
     }
+  }
+
+  // Standard output has only the records that would be erased.
+  void show_spared(const EraseMatch& match) {
+    constexpr std::size_t kShownBytes = 300;
+    const std::string text = match.show();
+    const std::size_t end = std::min(text.find('\n'), utf8_boundary(text, kShownBytes));
+    session_.terminal.flush();
+    session_.terminal.notice("spared: " + visible(text.substr(0, end)));
   }
 
   void on_gap(const Gap& gap) {
@@ -304,7 +324,8 @@ class ErasePass {
   std::map<ShardNumber, std::vector<RecordPosition>> pending_;
   std::size_t pending_count_ = 0;
   std::uint64_t matches_ = 0;
-  std::uint64_t text_matches_ = 0;
+  // The records that are not EraseMatch::is_exact.
+  std::uint64_t spared_ = 0;
   std::uint64_t shown_ = 0;
   std::uint64_t erased_ = 0;
   std::optional<Errc> failure_;
@@ -362,13 +383,6 @@ Outcome run_erase(Session& session, const EraseOptions& options) {
   if (preview.matches() > preview.shown()) {
     session.terminal.status(
         fmt::format("-- only the first {} records are shown --", preview.shown()));
-  }
-  if (preview.text_matches() > 0) {
-    session.terminal.notice(fmt::format(
-        "-- {} of the {} {} only as text, not by a field; to compare only the field, quote its "
-        "name, as in --query '\"id\"=7' --",
-        grouped(preview.text_matches()), records_text(preview.matches()),
-        preview.text_matches() == 1 ? "matches" : "match"));
   }
   const std::string streams = fmt::format("{}", fmt::join(options.records.streams, " "));
   // The second search may get further than one that has failed.
@@ -453,6 +467,18 @@ Result<void> check_query_narrows(const FilterFlags& filters) {
               "either; put both in --query, joined by AND or OR");
 }
 
+// In a search, "-l debug" means debug and above, which is nearly every record.
+Result<void> check_level_range(const std::optional<std::string>& level) {
+  if (!level || level->contains("..")) return {};
+  TRY_ASSIGN(and_above, parse_level_filter(*level));
+  TRY_ASSIGN(alone, parse_level_filter(*level + ".." + *level));
+  if (alone == and_above) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--level {0} would also erase all higher levels; write {0}..{0} for that "
+                          "level alone, or {0}..fatal",
+                          *level));
+}
+
 // Refuses the filters that an unset shell variable or a leading dash produces. They would select
 // all or nearly all records of the period.
 Result<void> check_filters(const ReadArguments& arguments, const std::optional<std::string>& text) {
@@ -484,6 +510,7 @@ Result<void> check_filters(const ReadArguments& arguments, const std::optional<s
     return fail(Errc::kInvalidArgument,
                 ambiguous.message + ". Otherwise, quote the value within --query");
   }
+  TRY(check_level_range(filters.priority));
   return check_query_narrows(filters);
 }
 
@@ -499,6 +526,7 @@ class EraseCommand final : public Command {
     records_.declare_range(command);
     command.add_option("--text", text_, "Only records that contain exactly this text, anywhere");
     records_.filters.declare(command);
+    command.get_option("--level")->description("A range of levels, such as debug..debug");
     command.add_flag("--skip-gaps", records_.options.skip_gaps,
                      "Continue after records that are missing or unreadable");
     command.add_flag("-y,--yes", yes_, "Do not show the records or ask for confirmation");

@@ -103,6 +103,28 @@ bool holds_with_terms(const query::Node& node, const QueryTerms& terms) {
                                               : std::ranges::any_of(node.children, holds);
 }
 
+// True if the text has the name and the value of a comparison as a JSON member: "id":7.
+bool has_member_text(const query::Node& term, std::string_view text) {
+  if (!term.written) return false;
+  const std::string name = fmt::format("\"{}\":", term.name);
+  for (auto at = text.find(name); at != std::string_view::npos; at = text.find(name, at)) {
+    const std::size_t end = std::min(text.find_first_of(",}", at + name.size()), text.size());
+    if (term.written->is_in(text.substr(at, end - at))) return true;
+    at = end;
+  }
+  return false;
+}
+
+// A part of a JSON line cannot be parsed, so its members are recognized by their text.
+bool part_matches_exactly(const query::Node& root, const ReadRecord& part) {
+  QueryTerms terms;
+  add_matching_terms(root, part, terms);
+  std::erase_if(terms, [&](const query::Node* term) {
+    return !query::matches_exactly(*term, part) && !has_member_text(*term, as_text(part.value));
+  });
+  return holds_with_terms(root, terms);
+}
+
 // Joins the parts of split records, and reports those that match. Parts can arrive in any order,
 // because a shipper may spread them over the shards, and more than once.
 class PartJoiner {
@@ -126,7 +148,7 @@ class PartJoiner {
     if (mark.is_last) split.count = mark.ordinal;
     split.selected =
         split.selected || (in_range && holds_with_terms(search_.wanted.root(), content.terms));
-    split.is_exact = split.is_exact || query::matches_exactly(search_.wanted.root(), record);
+    split.is_exact = split.is_exact || part_matches_exactly(search_.wanted.root(), record);
     const std::size_t bytes =
         kOverheadBytes + id.size() + content.edges.size() + kTermBytes * content.terms.size();
     split.bytes += bytes;

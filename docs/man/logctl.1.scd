@@ -419,7 +419,8 @@ apply to *follow*, syslog and the HTTP inputs, but not to *append*, Kafka client
 *erase* prints the first ten matching records and their number, asks for confirmation, and erases
 them permanently. It accepts the same streams and filters as *count*, and needs at least one filter
 or time. It refuses a filter that is empty or matches blank text, because an unset shell variable
-produces such filters.
+produces such filters. Unlike in a search, _id=7_ spares records that have it only as text, and *--level*
+needs both ends of a range.
 
 Readers no longer get erased records, Kafka clients get placeholders, every node removes them from
 its disk, and later backups omit them. Earlier backups still have them. Erasing needs the

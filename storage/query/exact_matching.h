@@ -1,8 +1,8 @@
 #pragma once
 
-// Evaluates a query for an ingest rule. A search matches generously, because its reader can ignore
-// a line too many. What a rule drops or changes cannot be recovered, so it compares only fields.
-// The functions are pure.
+// Evaluates a query for an ingest rule or an erasure. A search matches generously, because its
+// reader can ignore a line too many. What these drop or change cannot be recovered, so they compare
+// only fields. The functions are pure.
 
 #include <string>
 #include <string_view>

@@ -312,12 +312,33 @@ def test_masked_access_line_keeps_its_other_fields(node):
         access_line("/cart?***", user="***", agent="***").replace("192.0.2.7", "***") + "\n"
 
 
-def test_erase_counts_the_matches_that_are_only_text(node):
-    node.logctl("append", "erased", "--create",
-                stdin="id=7 logged in\nGET /friends?id=7\nGET /likes?id=7\nid=8\n")
-    loose, exact = (node.run_logctl("erase", "erased", *query, "--dry-run")
-                    for query in (["id=7"], ["--query", '"id"=7']))
-    assert (loose.returncode, exact.returncode) == (0, 0)
-    assert "2 of the 3 records match only as text" in loose.stderr
-    assert "erases 1 record" in exact.stderr
-    assert "only as text" not in exact.stderr
+def test_erase_spares_the_matches_that_are_only_text(node):
+    others = ["GET /friends?id=7", "GET /likes?id=7", "id=8"]
+    node.logctl("append", "erased", "--create", stdin="\n".join(["id=7 logged in", *others]))
+    for flag in "--dry-run", "--yes":
+        done = node.run_logctl("erase", "erased", "id=7", flag)
+        assert done.returncode == 0 and "spared 2 records" in done.stderr
+        assert "/friends" in done.stderr and "/friends" not in done.stdout
+    assert sorted(node.logctl("read", "erased", "-o", "cat").splitlines()) == others
+    node.logctl("erase", "erased", "--query", '"id=7"', "--yes")
+    assert node.logctl("read", "erased", "-o", "cat") == "id=8\n"
+
+
+def test_erase_finds_a_member_of_a_json_line_in_parts(node):
+    parts = [{"msg": text, "fields": {"partial_id": name, "partial_ordinal": str(number),
+                                      "partial_last": str(number == 2).lower()}}
+             for name, start in [("own", '{"id":7,"url":"/'), ("other", '{"id":8,"url":"/?id=7&')]
+             for number, text in [(1, start), (2, 'a"}')]]
+    node.logctl("append", "parts", "--create", "--records",
+                stdin="".join(json.dumps(each) + "\n" for each in parts))
+    node.logctl("erase", "parts", "id=7", "--yes")
+    assert [each["fields"]["partial_id"] for each in node.logctl_json("read", "parts")] == \
+        ["other", "other"]
+
+
+def test_erase_needs_both_ends_of_a_level_range(node):
+    node.logctl("append", "levels", "--create", stdin="DEBUG a\nINFO b\nFATAL c\n")
+    assert "debug..debug" in node.logctl_error("erase", "levels", "-l", "debug", "--yes", code=2)
+    for level in "debug..debug", "fatal":
+        node.logctl("erase", "levels", "-l", level, "--yes")
+    assert node.logctl("read", "levels", "-o", "cat") == "INFO b\n"
