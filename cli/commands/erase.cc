@@ -29,6 +29,7 @@
 #include "cli/commands/erase_search.h"
 #include "cli/commands/filter_flags.h"
 #include "cli/commands/read.h"
+#include "cli/config/flag_value.h"
 #include "cli/config/session.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
@@ -547,6 +548,15 @@ class EraseCommand final : public Command {
                   "erase needs a filter or a time, such as --text WORD (a word by itself names a "
                   "stream); to delete all records, use 'logctl streams trim' or 'logctl streams "
                   "rm --now'");
+    }
+    if (records_.until) {
+      TRY(flag_value("--until", check_minutes_or_months(*records_.until)));
+      const bool is_only_filter = records.query.empty() && !text_ && !records_.since;
+      if (is_only_filter && parse_time(*records_.until, now).value_or(now) > now) {
+        return fail(
+            Errc::kInvalidArgument,
+            "--until: the time is in the future, so every record would be erased; check it");
+      }
     }
     return with_client(
         run_erase,

@@ -830,6 +830,13 @@ Result<Action> prepare_trim(const StreamsArguments& arguments, WallTime now) {
   StreamsTrimOptions options = arguments.trim;
   if (arguments.before.find_first_not_of("0123456789") != std::string::npos) {
     TRY_ASSIGN(time, flag_value("--before", parse_time(arguments.before, now)));
+    TRY(flag_value("--before", check_minutes_or_months(arguments.before)));
+    // Like an offset past the end, this is probably a typo.
+    if (time > now) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("--before: {} is in the future; to delete all records, write 'now'",
+                              rfc3339(time, Zone::kUtc)));
+    }
     options.before_time = time;
     return with_client(run_streams_trim, options);
   }

@@ -535,6 +535,7 @@ The flags of a rule:
 *trim* _STREAM_[_/SHARD_] *--before* _TIME|OFFSET_ [*-y*, *--yes*] [*--dry-run*]
 	Delete the records appended before a time, or the records of a shard below an offset. An offset
 	beyond the end is rejected with exit status 6; an offset at or below the start deletes nothing.
+	A time in the future is rejected too, and so is an age such as _6m_; write _6min_ or _6months_.
 	*--dry-run* only shows what would be deleted. Trimming the audit log requires the cluster token.
 *rm* _STREAM_ [*--now*] [*-y*, *--yes*] [*--dry-run*]
 	Delete a stream. Until it is purged, after 24 hours by default, it is called _NAME~ID_. *--now* purges

@@ -102,6 +102,22 @@ TEST(CommandLine, OffsetMustBeNonNegativeInteger) {
   }
 }
 
+// A wrong year, or minutes that were meant as months, would delete everything.
+TEST(CommandLine, DeletionRejectsFutureOrAmbiguousTime) {
+  EXPECT_THAT(parse_error_of({"streams", "trim", "app", "--yes", "--before", "2127-12-01"}),
+              HasSubstr("is in the future"));
+  EXPECT_THAT(parse_error_of({"erase", "app", "--yes", "-U", "2127-12-01"}),
+              HasSubstr("is in the future"));
+  for (const std::string text : {"6m", "-6m", "6m ago"}) {
+    EXPECT_THAT(parse_error_of({"streams", "trim", "app", "--before=" + text}),
+                HasSubstr("minutes or months"));
+    EXPECT_THAT(parse_error_of({"erase", "app", "--until=" + text}),
+                HasSubstr("minutes or months"));
+  }
+  const std::vector<std::string> everything = {"streams", "trim", "app", "--before", "now"};
+  EXPECT_TRUE(parse_command_line(everything, kNow));
+}
+
 // If the value were clamped to the maximum, a trim would delete everything.
 TEST(CommandLine, RejectsOverflowingOffset) {
   for (const std::string text : {"18446744073709551616", "99999999999999999999"}) {
