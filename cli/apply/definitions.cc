@@ -260,6 +260,17 @@ Result<std::vector<Definition>> parse_definitions(const std::string& file,
   }
 }
 
+Result<std::string> parse_set_name(const std::string& file, const std::string& text) {
+  const Error error(Errc::kInvalidArgument, file + " must contain only the name of the set");
+  try {
+    const YAML::Node name = YAML::Load(text);
+    if (name.IsScalar()) return name.Scalar();
+    return std::unexpected(error);
+  } catch (const YAML::Exception&) {
+    return std::unexpected(error);
+  }
+}
+
 Result<std::vector<Definition>> load_definitions(std::span<const std::string> paths) {
   std::set<std::string> files;
   for (const std::string& path : paths) TRY(find_definition_files(path, files));

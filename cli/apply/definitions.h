@@ -46,6 +46,10 @@ struct Definition {
 [[nodiscard]] Result<std::vector<Definition>> parse_definitions(const std::string& file,
                                                                 const std::string& text);
 
+// Reads a file that contains only the name of a set. It is YAML, so it may have comments, and any
+// line ending or encoding that an editor has chosen.
+[[nodiscard]] Result<std::string> parse_set_name(const std::string& file, const std::string& text);
+
 // Returns a member if it is a string, and otherwise an empty text.
 [[nodiscard]] std::string text_member(const boost::json::object& members, std::string_view name);
 // Returns the elements of a member that is an array, nothing if it is absent or null, and otherwise

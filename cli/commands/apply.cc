@@ -31,6 +31,7 @@
 #include "cli/commands/command_list.h"
 #include "cli/commands/json_command.h"
 #include "cli/config/session.h"
+#include "cli/config/text_file.h"
 #include "cli/output/exit_code.h"
 #include "cli/output/terminal.h"
 #include "raft/base/error.h"
@@ -61,6 +62,7 @@ confirmation. After a failure, run the same command again to continue.
 
 Examples:
   logctl apply -f lignum/ --dry-run
+  echo shop > lignum/lignum-set                        # once: marks the top directory for --prune
   logctl apply -f lignum/ --set shop --prune --yes
   logctl apply -f lignum/ --set shop --prune --check   # exit status 6 if anything differs)";
 
@@ -84,18 +86,49 @@ struct ApplyOptions {
   bool yes = false;
 };
 
+constexpr const char* kSetFile = "lignum-set";
+
+// Returns the name of the set whose top directory this is, or an empty string.
+Result<std::string> set_of_directory(const std::filesystem::path& directory) {
+  const std::string file = (directory / kSetFile).string();
+  TRY_ASSIGN(text, read_text_file(file));
+  return text ? parse_set_name(file, *text) : std::string();
+}
+
+// One file of many, a subdirectory, or the directory of another set must not delete the rest of a
+// set. A file with the set's name therefore marks its top directory.
+Result<void> check_whole_set(const std::vector<std::string>& paths, const std::string& set) {
+  bool has_top = false;
+  for (const std::string& path : paths) {
+    std::error_code ignored;
+    if (!std::filesystem::is_directory(path, ignored)) continue;
+    for (auto above = std::filesystem::canonical(path, ignored); above.has_relative_path();) {
+      above = above.parent_path();
+      if (set_of_directory(above) != set) continue;
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("{} is only a part of the set, so --prune would delete the rest; "
+                              "use -f {}",
+                              path, above.string()));
+    }
+    TRY_ASSIGN(name, set_of_directory(path));
+    if (!name.empty() && name != set) {
+      return fail(Errc::kInvalidArgument,
+                  fmt::format("{} holds the set '{}', not '{}'; check -f and --set", path,
+                              visible(name), visible(set)));
+    }
+    has_top = has_top || name == set;
+  }
+  if (has_top) return {};
+  return fail(Errc::kInvalidArgument,
+              fmt::format("--prune deletes what the files do not define, so -f must name the "
+                          "directory that has all of them. Mark the set's top directory, and no "
+                          "subdirectory, with a file '{}' that contains: {}",
+                          kSetFile, visible(set)));
+}
+
 Result<std::vector<Definition>> definitions_to_apply(const ApplyOptions& options) {
   TRY_ASSIGN(definitions, load_definitions(options.paths));
-  const auto is_directory = [](const std::string& path) {
-    std::error_code ignored;
-    return std::filesystem::is_directory(path, ignored);
-  };
-  // One file of many, or a checkout that has failed, must not delete the rest of the set.
-  if (options.plan.prune && std::ranges::none_of(options.paths, is_directory)) {
-    return fail(
-        Errc::kInvalidArgument,
-        "--prune deletes what the files do not define, so -f must name the set's directory");
-  }
+  if (options.plan.prune) TRY(check_whole_set(options.paths, options.plan.set));
   if (options.plan.prune && definitions.empty()) {
     return fail(Errc::kInvalidArgument,
                 fmt::format("no *.yaml or *.yml file in {} defines anything, so --prune would "

@@ -634,6 +634,7 @@ that form, without keys and URLs.
 	Record that the objects belong to this set. For *export*, print only the objects of the set.
 *--prune*
 	Delete the objects of the set that the directory no longer defines. Streams are never deleted.
+	The directory must have a file _lignum-set_ that contains the name of the set.
 *--adopt*
 	Take over objects that differ from their definitions, or belong to another set.
 *--existing*

@@ -31,7 +31,8 @@ def random_configuration(rng, name):
 
     def limits():
         return some(retention=["24h", "1.5h", "2w", "forever"],
-                    retention_bytes=["1024MiB", "5GB", "unlimited"], evict=["after:120min", "never"])
+                    retention_bytes=["1024MiB", "5GB", "unlimited"],
+                    evict=["after:120min", "never"])
 
     def access():
         rules = [{"permission": "read", "names": f"{name}*"},
@@ -102,16 +103,18 @@ def secret_url(monkeypatch):
     monkeypatch.setenv("ONCALL_URL", SECRET)
 
 
-def directory_with(node, content):
+def directory_with(node, content, flags=()):
     directory = pathlib.Path(tempfile.mkdtemp(dir=node.cluster.directory))
     text = content if isinstance(content, str) else json.dumps(content)
     (directory / "all.yaml").write_text(text)
+    if "--prune" in flags:
+        (directory / "lignum-set").write_text(flags[flags.index("--set") + 1])
     return directory
 
 
 def apply(node, content, *flags, status=0, login=None):
     """Returns all output. After a success, checks that a second run would change nothing."""
-    directory = directory_with(node, content)
+    directory = directory_with(node, content, flags)
     done = node.run_logctl("apply", "-f", directory, *flags, login=login)
     output = (done.stdout + done.stderr).replace(f"{directory}/", "")
     assert done.returncode == status, output
@@ -323,6 +326,27 @@ def test_sets_prune_only_their_own_objects(node):
     changes_nothing(node, "streams: [{name: one, shard_count: 2}]", "--set", "two", status=6)
 
 
+@pytest.mark.parametrize("saved", [b"whole\n", b"\xef\xbb\xbfwhole \r\n", b"# Ours.\nwhole",
+                                   "whole\r\n".encode("utf-16")])
+def test_prune_needs_the_top_directory_of_its_set(node, saved):
+    top = directory_with(node, "users: [{name: whole}]")
+    (top / "searches").mkdir()
+    (top / "searches/all.yaml").write_text("searches: [{name: w, owner: ada, streams: [a]}]")
+    node.logctl("apply", "-f", top, "--set", "whole")
+    before, prune = node.logctl("export"), ("--prune", *FORCE)
+    assert "lignum-set" in node.logctl_error("apply", "-f", top, "--set", "whole", *prune, code=2)
+    (top / "lignum-set").write_bytes(saved)
+    for _ in range(2):
+        assert f"use -f {top}" in node.logctl_error("apply", "-f", top / "searches", "--set",
+                                                    "whole", *prune, code=2)
+        (top / "searches/lignum-set").write_bytes(saved)
+    assert "not 'one'" in node.logctl_error("apply", "-f", top, "--set", "one", *prune, code=2)
+    assert node.logctl("export") == before
+    (top / "searches/all.yaml").unlink()
+    node.logctl("apply", "-f", top, "--set", "whole", *prune)
+    assert node.logctl("export", "--set", "whole") == "users:\n  - name: whole\n"
+
+
 def test_open_quote_does_not_swallow_the_rest_of_the_file(node):
     text = ("searches:\n- name: q\n  owner: ada\n  streams: [a]\n  description: %s\n"
             "users: [{name: quoted}]\n")
@@ -381,7 +405,7 @@ def test_no_change_without_the_flag_stores_a_secret_that_was_hidden(node):
         before = stored_secrets()
         rule = {"streams": rng.choice([["hid*"], ["hid-a"], streams]), "query": rng.choice(queries)}
         rules[rng.choice(["hid1", "hid2"])] = rng.choice([rule, rule, None])
-        done = node.run_logctl("apply", "-f", directory_with(node, files(rules)), *flags)
+        done = node.run_logctl("apply", "-f", directory_with(node, files(rules), flags), *flags)
         assert stored_secrets() <= before, done.stdout
         assert done.returncode == (2 if "\n! " in done.stdout else 0), done.stderr
         apply(node, files(rules), *flags, "--allow-data-loss")

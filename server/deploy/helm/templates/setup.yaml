@@ -99,6 +99,7 @@ template:
 {{- include "lignum.object" (list "ConfigMap" $documentsName $home .) }}
 data:
   documents.yaml: {{ toJson $documents }}
+  lignum-set: helm
 {{- $job := include "lignum.setupJob" (dict "root" . "name" $name "documents" $documentsName "arguments" $arguments) }}
 ---
 # A hook would run only after `helm install --wait` had seen the agent ready, which needs the login from this Job.
