@@ -1,16 +1,20 @@
 #include "cli/agent/file_discovery.h"
 
+#include <dirent.h>
 #include <fmt/format.h>
 #include <fnmatch.h>
 #include <glob.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cerrno>
 #include <chrono>
 #include <cstddef>
 #include <filesystem>
 #include <iterator>
+#include <map>
 #include <optional>
 #include <ranges>
 #include <string>
@@ -51,27 +55,49 @@ std::size_t find_any_directories(std::string_view pattern) {
   return at;
 }
 
-void find(const std::string& pattern, std::vector<std::string>& paths) {
+struct GlobMatches {
+  std::vector<std::string> paths;
+  // The paths that may be or contain further matches, but cannot be examined, with the reason.
+  std::map<std::string, std::error_code> hidden;
+};
+
+void find(const std::string& pattern, GlobMatches& matches) {
+  // The callbacks of glob() have no argument for a context.
+  thread_local GlobMatches* current = nullptr;
+  current = &matches;
+  static constexpr auto kOnError = [](const char* path, int error) {
+    if (error != ENOENT && error != ENOTDIR)
+      current->hidden[path] = std::error_code(error, std::generic_category());
+    return 0;
+  };
   glob_t found{};
-  if (::glob(pattern.c_str(), GLOB_BRACE, nullptr, &found) == 0) {
-    paths.insert(paths.end(), found.gl_pathv, found.gl_pathv + found.gl_pathc);
+  found.gl_opendir = [](const char* path) -> void* { return ::opendir(path); };
+  found.gl_readdir = [](void* directory) { return ::readdir(static_cast<DIR*>(directory)); };
+  found.gl_closedir = [](void* directory) { ::closedir(static_cast<DIR*>(directory)); };
+  found.gl_stat = ::stat;
+  // glob() reports a directory that it cannot list, but not a name that it cannot look up.
+  found.gl_lstat = [](const char* path, struct stat* status) {
+    const int result = ::lstat(path, status);
+    if (result != 0) kOnError(path, errno);
+    return result;
+  };
+  if (::glob(pattern.c_str(), GLOB_BRACE | GLOB_ALTDIRFUNC, kOnError, &found) == 0) {
+    matches.paths.insert(matches.paths.end(), found.gl_pathv, found.gl_pathv + found.gl_pathc);
   }
   ::globfree(&found);
+  current = nullptr;
 }
 
-}  // namespace
-
-std::vector<std::string> find_files(const std::string& pattern) {
-  std::vector<std::string> paths;
+// Like find(), but also expands "**".
+void find_at_any_depth(const std::string& pattern, GlobMatches& matches) {
   const std::size_t at = find_any_directories(pattern);
-  if (at == std::string::npos) {
-    find(pattern, paths);
-    return paths;
-  }
+  if (at == std::string::npos) return find(pattern, matches);
   std::string rest = pattern.substr(at + kAnyDirectories.size());
   if (rest.empty()) rest = "/*";
-  std::vector<std::string> directories;
-  find(pattern.substr(0, at) + "/", directories);
+  GlobMatches tops;
+  find(pattern.substr(0, at) + "/", tops);
+  matches.hidden.merge(tops.hidden);
+  std::vector<std::string> directories = std::move(tops.paths);
   for (std::size_t i = 0; i < directories.size(); ++i) {
     std::error_code error;
     // Symbolic links to directories are not followed, because they may form cycles.
@@ -87,10 +113,37 @@ std::vector<std::string> find_files(const std::string& pattern) {
   for (const std::string& directory : directories) {
     const std::string_view name(directory);
     const std::string in = literal(name.substr(0, name.size() - (name.ends_with('/') ? 1 : 0)));
-    for (std::string& path : find_files(in + rest)) paths.push_back(std::move(path));
+    find_at_any_depth(in + rest, matches);
   }
-  return paths;
 }
+
+// Says why a pattern yields nothing to read. Empty if it may.
+std::string problem_of_pattern(const std::string& pattern, const GlobMatches& matches, bool once) {
+  if (matches.paths.empty()) {
+    // The files may be in a directory that cannot be listed.
+    if (!matches.hidden.empty()) return {};
+    return once ? fmt::format("there is no file '{}'", pattern)
+                : fmt::format("no file '{}' yet; it is read once it exists", pattern);
+  }
+  if (std::ranges::all_of(matches.paths, is_compressed))
+    return fmt::format("'{}' is compressed and was skipped; decompress it first", pattern);
+  std::error_code error;
+  if (!fs::is_directory(pattern, error)) return {};
+  return fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern);
+}
+
+// Says why the file behind a listed path cannot be reached. Empty if it can, or has just been
+// removed.
+std::string why_unreachable(const std::string& path) {
+  std::error_code error;
+  if (fs::exists(fs::status(path, error))) return {};
+  std::error_code not_a_link;
+  const fs::path target = fs::read_symlink(path, not_a_link);
+  if (!not_a_link) return fmt::format("it is a link to '{}': {}", target.native(), error.message());
+  return error == std::errc::no_such_file_or_directory ? "" : error.message();
+}
+
+}  // namespace
 
 bool would_find(const std::string& pattern, const std::string& path) {
   if (::fnmatch(pattern.c_str(), path.c_str(), FNM_PATHNAME | FNM_PERIOD) == 0) return true;
@@ -174,30 +227,31 @@ bool is_compressed(std::string_view path) {
 
 MatchingFiles find_matching_files(const std::vector<std::string>& patterns,
                                   const std::vector<std::string>& excluded, bool once) {
+  const auto is_left_out = [&](const std::string& path) {
+    return std::ranges::any_of(
+        excluded, [&](const std::string& pattern) { return is_excluded(path, pattern); });
+  };
+  const std::string_view later = once ? "" : "; it is read once it becomes accessible";
   MatchingFiles all;
-  std::error_code error;
   for (const std::string& pattern : patterns) {
-    std::vector<std::string> found = find_files(pattern);
+    GlobMatches matches;
+    find_at_any_depth(pattern, matches);
     // The name may contain glob characters.
-    if (found.empty() && stat_path(pattern)) found.push_back(pattern);
-    if (found.empty()) {
-      all.problems.push_back(
-          once ? fmt::format("there is no file '{}'", pattern)
-               : fmt::format("no file '{}' yet; it is read once it exists", pattern));
-    } else if (std::ranges::all_of(found, is_compressed)) {
-      all.problems.push_back(
-          fmt::format("'{}' is compressed and was skipped; decompress it first", pattern));
-    } else if (fs::is_directory(pattern, error)) {
-      all.problems.push_back(
-          fmt::format("'{0}' is a directory; specify its files: '{0}/*'", pattern));
+    if (matches.paths.empty() && stat_path(pattern)) matches.paths.push_back(pattern);
+    if (std::string problem = problem_of_pattern(pattern, matches, once); !problem.empty())
+      all.problems.push_back(std::move(problem));
+    for (const auto& [path, why] : matches.hidden) {
+      if (is_left_out(path) || is_left_out(path + "/")) continue;
+      all.problems.push_back(fmt::format("cannot open '{}': {}{}", path, why.message(), later));
     }
-    std::ranges::move(found, std::back_inserter(all.paths));
+    std::ranges::move(matches.paths, std::back_inserter(all.paths));
   }
-  std::erase_if(all.paths, [&](const std::string& path) {
-    return is_compressed(path) || std::ranges::any_of(excluded, [&](const std::string& pattern) {
-             return is_excluded(path, pattern);
-           });
-  });
+  std::erase_if(all.paths,
+                [&](const std::string& path) { return is_compressed(path) || is_left_out(path); });
+  for (const std::string& path : all.paths) {
+    if (const std::string why = why_unreachable(path); !why.empty())
+      all.problems.push_back(fmt::format("cannot open '{}': {}{}", path, why, later));
+  }
   return all;
 }
 

@@ -17,12 +17,7 @@
 
 namespace lignum::cli {
 
-// Returns the paths that match a pattern, in alphabetical order within each directory. Besides *, ?
-// and [...], the pattern may use {a,b}, and ** for any number of directories: /srv/**/*.log matches
-// /srv/a.log and /srv/x/y/b.log. A leading dot in a name must be matched explicitly.
-[[nodiscard]] std::vector<std::string> find_files(const std::string& pattern);
-
-// Returns true if find_files() would list `path`, provided that it exists.
+// Returns true if the pattern matches `path`, as in find_matching_files(), provided that it exists.
 [[nodiscard]] bool would_find(const std::string& pattern, const std::string& path);
 
 // Returns true if the pattern matches the file name, or the full path if the pattern contains a
@@ -34,11 +29,16 @@ namespace lignum::cli {
 
 struct MatchingFiles {
   std::vector<std::string> paths;
-  // A message for each pattern that matches nothing, or nothing that can be read.
+  // A message for each pattern that matches nothing, or nothing that can be read, and for each file
+  // or directory that cannot be reached.
   std::vector<std::string> problems;
 };
 // Returns the uncompressed files that match `patterns` but not `excluded`. `once` says that no scan
 // will follow, which changes the wording of the problems.
+//
+// The paths are in alphabetical order within each directory. Besides *, ? and [...], a pattern may
+// use {a,b}, and ** for any number of directories: /srv/**/*.log matches /srv/a.log and
+// /srv/x/y/b.log. A leading dot in a name must be matched explicitly.
 [[nodiscard]] MatchingFiles find_matching_files(const std::vector<std::string>& patterns,
                                                 const std::vector<std::string>& excluded,
                                                 bool once);

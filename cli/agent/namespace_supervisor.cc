@@ -171,7 +171,10 @@ Outcome NamespaceSupervisor::run() {
 
 void NamespaceSupervisor::scan() {
   MatchingFiles found = find_matching_files(files_.patterns, files_.excluded, files_.once);
-  for (const std::string& problem : found.problems) tell_once(problem);
+  for (const std::string& problem : found.problems) {
+    if (!told_.contains(problem)) follow_.monitor->count_error();
+    tell_once(problem);
+  }
   if (follow_.once && !found.problems.empty() && !failure_) failure_ = ExitCode::kLocal;
   std::map<std::string, std::vector<std::string>> paths;
   for (std::string& path : found.paths) {

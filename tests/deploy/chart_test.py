@@ -248,6 +248,16 @@ def test_conventional_values_are_applied():
     assert mount in pod_of(agent)["containers"][0]["volumeMounts"]
 
 
+def test_agent_can_follow_the_links_of_docker():
+    def host_paths(*flags):
+        pod = pod_of(render("--set", "agent.enabled=true", *flags)["DaemonSet/lignum-agent"])
+        paths = {each["name"]: each["hostPath"]["path"] for each in pod["volumes"]}
+        return [each["mountPath"] for each in pod["containers"][0]["volumeMounts"]
+                if each.get("readOnly") and each["mountPath"] == paths[each["name"]]]
+    assert host_paths() == ["/var/log/pods", "/var/lib/docker/containers"]
+    assert host_paths("--set", "agent.dockerDirectory=") == ["/var/log/pods"]
+
+
 def test_alerts_and_dashboard_are_those_of_the_repository():
     objects = render(*EVERYTHING, "--set", "prometheusRule.labels.release=prometheus")
     rules, dashboard = objects["PrometheusRule/lignum"], objects["ConfigMap/lignum-dashboard"]

@@ -163,6 +163,9 @@ agent:
   # Adds each pod's workload, image and labels, and honors the annotation lignum/exclude. This needs
   # a ClusterRole that may list and watch pods.
   podMetadata: true
+  # If the runtime is Docker, the files in /var/log/pods are links into this directory of the host.
+  # It also has the containers' settings, and is created if it is missing. "" omits the mount.
+  dockerDirectory: /var/lib/docker/containers
   # Further arguments of `logctl follow`, such as [--json] or [--exclude, /var/log/pods/test_*].
   extraArgs: []
   resources:

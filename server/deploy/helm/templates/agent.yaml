@@ -88,6 +88,9 @@ spec:
             {{- toYaml .Values.agent.resources | nindent 12 }}
           volumeMounts:
             - {name: logs, mountPath: /var/log/pods, readOnly: true}
+            {{- with .Values.agent.dockerDirectory }}
+            - {name: docker-logs, mountPath: {{ quote . }}, readOnly: true}
+            {{- end }}
             - {name: positions, mountPath: /var/lib/lignum}
             {{- with .Values.agent.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -97,6 +100,12 @@ spec:
           hostPath:
             path: /var/log/pods
             type: Directory
+        {{- with .Values.agent.dockerDirectory }}
+        - name: docker-logs
+          hostPath:
+            path: {{ quote . }}
+            type: DirectoryOrCreate
+        {{- end }}
         - name: positions
           hostPath:
             path: /var/lib/lignum-agent/{{ .Release.Namespace }}/{{ include "lignum.name" . }}
