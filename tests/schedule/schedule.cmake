@@ -50,7 +50,35 @@ set(slow_tests
   ingest_rules.SlowRules operations_StreamList planned_restart_several_threads_OneNode
   rule_properties.Properties secrets_MissedRotation syslog_several_threads
   Failover.SighupChangesTheSnapshotRate Listing.ListsEachStreamOnceWhileMetadataChanges
-  Simulator.ClusterAddsGroupsForItsNodesUnderLoad Simulator.Tier)
+  Simulator.ClusterAddsGroupsForItsNodesUnderLoad Simulator.Tier Simulator.SteadyFaults
+  # Random and exhaustive inputs, for code that has quick tests too.
+  ClusterRandomTest.ReplicasConvergeThroughSnapshots ColumnFile.ForgedMappedCodesDoNotCrashTheReader
+  ColumnRows.RandomPlansAgreeWithTheRecords CompressedSegmentTest.DetectsEveryFlippedByte
+  CorruptColumnFile.ForgedPartsWithValidChecksumsDoNotCrashTheReader
+  CorruptionRuns.CheckerDetectsLossThatResemblesTornWrite LogqlBlocks.RandomQueriesAgreeWithWholeLines
+  RandomPlan.RecordsAndColumnsAgreeWithReference http_differential http_logql_model
+  # Limits, and hours of simulated time.
+  Columns/SearchAtALimit.ResultsAreSameWithAndWithoutSearchIndex/AtColumns
+  Columns/SearchAtALimit.ResultsAreSameWithAndWithoutSearchIndex/BelowColumns
+  Columns/SearchAtALimit.ResultsAreSameWithAndWithoutSearchIndex/BeyondColumns
+  BalancerClusterTest.AShardNearItsCeilingIsReported BalancerClusterTest.NoShardMovesWhileANodeIsSilent
+  BalancerClusterTest.GroupWithNearlyFullDiskReceivesNoShard
+  BalancerClusterTest.QuietShardsMoveOnlyAfterGroupsWereAdded
+  NodeAge.LongDowntimeCountsAfterOneHour NodeAge.RecordsWithWrongAppendTimeExpireOnSchedule
+  StaleHorizonTest.FullFollowerUpdatesItsMetadataAndIsServed
+  StaleHorizonTest.SparesItAfterMoreChangesThanTheLeaderRemembers
+  TailLimits.AReadOrCountOfMoreThanAMillionShardsIsRefused
+  UserCluster.TheLastUseOfAKeyIsRecordedOnceAnHourFromAnyNode
+  # These start logctl for each of its commands, to compare the documentation or an earlier release.
+  DocsTest.LogctlManualListsEveryCommandAndFlag interface reference_pages subcommands
+  # Further cases of features whose main test is in the default set.
+  Addresses.CopyOfRunningNodeDoesNotTakeItsPlace
+  CompressingNode.RepairsCorruptSegmentFromUncompressedReplicas
+  Failover.ManagesStreamsInFiveNodeCluster Failover.StoppedLeaderIsReplaced audit_Protection
+  http_logql_inputs http_loki_order http_mixed_requests http_openapi http_push_several_threads
+  http_snippets list_permissions receivers_Restrictions secrets_Audit
+  Failover.OneNodeGrowsToThreeUnderLoad ManyNodes.EveryRequestWorksThroughAnyNode audit_Tampering
+  follow_split_lines http_corruption http_loki_parameters tier_settings)
 set_tests_properties(${slow_tests} PROPERTIES LABELS slow)
 
 # Most C++ tests take less time than the start of their process. `./dev test` therefore runs the

@@ -199,6 +199,7 @@ def test_run_continues_after_a_kill_at_any_request(node, proxy):
     assert len(remainders) > 10
 
 
+@pytest.mark.slow
 def test_deleting_records_needs_both_flags(node):
     apply(node,
           "streams: [{name: kept, retention: 30d}]\npolicies: [{name: 'kept*', retention: 30d}]")

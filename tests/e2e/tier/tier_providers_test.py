@@ -122,6 +122,7 @@ def test_safe_bucket_offloads_and_brings_back_lost_objects(cluster, open_store, 
     assert node.logctl("read", "app", "-o", "raw") == LINES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("denied, permission", [("lifecycle", "s3:GetLifecycleConfiguration"),
                                                 ("versioning", "s3:GetBucketVersioning"),
                                                 ("versions", "s3:ListBucketVersions")])
@@ -134,6 +135,7 @@ def test_setting_that_cannot_be_read_is_listed(cluster, open_store, denied, perm
     wait_until(lambda: "tier_unchecked" not in status(node), "the problem ends")
 
 
+@pytest.mark.slow
 def test_only_an_administrator_sees_the_reply_of_the_store(cluster, open_store):
     open_store(denied=["lifecycle"])
     node = start_tier(cluster)
@@ -151,6 +153,7 @@ def test_failing_check_does_not_stop_the_backups(cluster, open_store):
     wait_until_offloaded(node, "app")
 
 
+@pytest.mark.slow
 def test_store_without_versions_is_listed_and_needs_no_locks(cluster, open_store):
     open_store("r2")
     node = start_tier(cluster)

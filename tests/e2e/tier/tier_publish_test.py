@@ -46,6 +46,7 @@ class TestPublishing:
         node.logctl("backups", "create", copy)
         node.logctl("backups", "verify", copy)
 
+    @pytest.mark.slow
     def test_survivor_of_a_lost_quorum_publishes_its_own_history(self, cluster, node, store):
         first, _, survivor = cluster.nodes
         offload(node, store)

@@ -144,6 +144,7 @@ def test_node_does_not_wait_for_groups_that_it_knows_to_be_dead(node):
     wait_until(is_quick, "a quick reply")
 
 
+@pytest.mark.slow
 @pytest.mark.needs(CHROMIUM)
 def test_console_offers_and_marks_a_partial_result(node, outage):
     page = Page(node)
