@@ -221,7 +221,11 @@ TEST_F(Journal, ReadsRunningJournaldExactlyOnce) {
   std::string expected;
   for (int i = 1; i <= 4000; ++i) expected += std::to_string(i) + "\n";
   // EXPECT_EQ would print all records.
-  EXPECT_TRUE(node_.logctl({"read", "app", "syslog_identifier=test", "-o", "cat"}).out == expected);
+  const std::string got = node_.logctl({"read", "app", "syslog_identifier=test", "-o", "cat"}).out;
+  const auto same =
+      static_cast<std::size_t>(std::ranges::mismatch(got, expected).in1 - got.begin());
+  EXPECT_TRUE(got == expected) << std::ranges::count(got, '\n') << " records, of which "
+                               << expected.substr(same, 12) << " became " << got.substr(same, 12);
 }
 
 TEST_F(Journal, RecordsHaveLevelTimeUnitAndHost) {
