@@ -149,6 +149,8 @@ class ErasePass {
   [[nodiscard]] std::uint64_t matches() const { return matches_; }
   [[nodiscard]] std::uint64_t shown() const { return shown_; }
   [[nodiscard]] std::uint64_t erased() const { return erased_; }
+  // The records that a search would find, but that do not match exactly.
+  [[nodiscard]] std::uint64_t spared() const { return spared_; }
   // Set if matching records may remain. The reasons have been printed.
   [[nodiscard]] std::optional<Errc> failure() const { return failure_; }
   // True if one of those reasons may be gone in another run.
@@ -325,7 +327,6 @@ class ErasePass {
   std::map<ShardNumber, std::vector<RecordPosition>> pending_;
   std::size_t pending_count_ = 0;
   std::uint64_t matches_ = 0;
-  // The records that are not EraseMatch::is_exact.
   std::uint64_t spared_ = 0;
   std::uint64_t shown_ = 0;
   std::uint64_t erased_ = 0;
@@ -352,7 +353,8 @@ Outcome conclude_erase(Session& session, const EraseOptions& options, const Eras
                     pass.is_worth_repeating() ? "; the same command is safe to repeat" : ""));
   }
   if (pass.matches() > 0) return ExitCode::kOk;
-  session.terminal.status("nothing to erase: no record matches");
+  session.terminal.status(pass.spared() > 0 ? "nothing was erased: no record matches by a field"
+                                            : "nothing to erase: no record matches");
   if (options.text && options.text->find_first_of("=:") != std::string::npos) {
     session.terminal.status(
         "-- the name and the value of a field are stored separately; try the value alone --");

@@ -320,6 +320,7 @@ def test_erase_spares_the_matches_that_are_only_text(node):
         assert done.returncode == 0 and "spared 2 records" in done.stderr
         assert "/friends" in done.stderr and "/friends" not in done.stdout
     assert sorted(node.logctl("read", "erased", "-o", "cat").splitlines()) == others
+    assert "matches by a field" in node.run_logctl("erase", "erased", "id=7", "--yes").stderr
     node.logctl("erase", "erased", "--query", '"id=7"', "--yes")
     assert node.logctl("read", "erased", "-o", "cat") == "id=8\n"
 
